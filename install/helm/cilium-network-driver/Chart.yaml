@@ -5,9 +5,9 @@ name: cilium-network-driver
 description: Gives pods real network devices through Dynamic Resource Allocation
 type: application
 # The next release. make release replaces both versions in the packaged chart.
-version: 0.13.0-dev
+version: 0.14.0-dev
 # The default tag of the images. image.tag overrides it.
-appVersion: 0.13.0-dev
+appVersion: 0.14.0-dev
 # Kubernetes 1.34 is the first version that serves Dynamic Resource Allocation as resource.k8s.io/v1.
 kubeVersion: ">=1.34.0-0"
 keywords: [DRA, SR-IOV, networking, cilium]

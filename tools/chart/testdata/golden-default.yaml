@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 ---
 apiVersion: v1
@@ -43,9 +43,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 ---
 # The agent's flags, one key per flag.
@@ -58,9 +58,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "false"
@@ -89,9 +89,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "false"
@@ -117,9 +117,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -195,9 +195,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -215,9 +215,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -245,9 +245,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -323,9 +323,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -355,9 +355,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -403,9 +403,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -424,9 +424,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -445,9 +445,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -466,9 +466,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -487,9 +487,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -510,9 +510,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -529,9 +529,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -558,9 +558,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -580,9 +580,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -602,9 +602,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -655,7 +655,7 @@ spec:
           type: spc_t
       initContainers:
       - name: install-gate-hook
-        image: "localhost/cilium/network-driver-agent:0.13.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.14.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/install-cni]
         terminationMessagePolicy: FallbackToLogsOnError
@@ -674,7 +674,7 @@ spec:
           mountPath: /host/gate-hook
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.13.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.14.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -893,9 +893,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 2
@@ -950,7 +950,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-operator
-        image: "localhost/cilium/network-driver-operator:0.13.0-dev"
+        image: "localhost/cilium/network-driver-operator:0.14.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-operator]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -1038,9 +1038,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1079,9 +1079,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1117,9 +1117,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1167,9 +1167,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1222,9 +1222,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -1292,9 +1292,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1326,9 +1326,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverPeerSet}
@@ -1382,9 +1382,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1436,9 +1436,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1464,9 +1464,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -1528,9 +1528,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1869,9 +1869,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1912,9 +1912,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1945,9 +1945,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1985,9 +1985,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -2034,9 +2034,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -2084,9 +2084,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -2112,9 +2112,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -2128,9 +2128,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -2144,9 +2144,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -2160,9 +2160,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -2176,9 +2176,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-classes
@@ -2192,9 +2192,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -2207,9 +2207,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-namespaces
   # The API server resolves a selector in its cache. For a name that is not there, it would send a request for each pod.
@@ -2227,9 +2227,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-network-changes
   validationActions: [Warn]
@@ -2242,9 +2242,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-network-deletions
   validationActions: [Warn]
@@ -2257,9 +2257,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-operator
@@ -2273,9 +2273,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]
@@ -2288,9 +2288,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -2303,9 +2303,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -2318,9 +2318,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -2333,9 +2333,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -2352,9 +2352,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -2371,9 +2371,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]

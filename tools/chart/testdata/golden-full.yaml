@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
   annotations:
     example.com/owner: net
@@ -45,9 +45,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
   annotations:
     example.com/owner: net
@@ -62,9 +62,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 type: Opaque
 ---
@@ -78,9 +78,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "true"
@@ -109,9 +109,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     grafana_dashboard: "1"
   annotations:
     grafana_folder: Network
@@ -1094,9 +1094,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "true"
@@ -1127,9 +1127,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -1209,9 +1209,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1229,9 +1229,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1259,9 +1259,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [resource.k8s.io]
@@ -1276,9 +1276,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1326,9 +1326,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -1404,9 +1404,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1436,9 +1436,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -1484,9 +1484,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1505,9 +1505,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1526,9 +1526,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1548,9 +1548,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1569,9 +1569,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1590,9 +1590,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1611,9 +1611,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1632,9 +1632,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1654,9 +1654,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1674,9 +1674,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -1693,9 +1693,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -1722,9 +1722,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1744,9 +1744,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1766,9 +1766,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1788,9 +1788,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   clusterIP: None
@@ -1813,9 +1813,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   clusterIP: None
@@ -1838,9 +1838,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   selector:
@@ -1861,9 +1861,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -2197,9 +2197,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 3
@@ -2344,9 +2344,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 webhooks:
 - name: multus-claims.networkdriver.cilium.io
@@ -2433,9 +2433,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2461,9 +2461,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2489,9 +2489,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     release: prometheus
 spec:
   groups:
@@ -2686,9 +2686,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2714,9 +2714,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2743,9 +2743,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2784,9 +2784,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2822,9 +2822,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2872,9 +2872,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2927,9 +2927,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -2997,9 +2997,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -3031,9 +3031,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverPeerSet}
@@ -3087,9 +3087,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3141,9 +3141,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3169,9 +3169,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -3237,9 +3237,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -3578,9 +3578,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3621,9 +3621,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3654,9 +3654,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3694,9 +3694,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -3743,9 +3743,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -3793,9 +3793,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3821,9 +3821,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -3837,9 +3837,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -3853,9 +3853,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -3869,9 +3869,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -3885,9 +3885,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-classes
@@ -3901,9 +3901,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -3916,9 +3916,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-namespaces
   # The API server resolves a selector in its cache. For a name that is not there, it would send a request for each pod.
@@ -3936,9 +3936,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-network-changes
   validationActions: [Warn]
@@ -3951,9 +3951,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-network-deletions
   validationActions: [Warn]
@@ -3966,9 +3966,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-operator
@@ -3982,9 +3982,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]
@@ -3997,9 +3997,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -4012,9 +4012,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -4027,9 +4027,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -4042,9 +4042,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -4061,9 +4061,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -4080,9 +4080,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]

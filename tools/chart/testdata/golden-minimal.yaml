@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "false"
@@ -38,9 +38,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -116,9 +116,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -138,9 +138,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -186,9 +186,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -207,9 +207,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -229,9 +229,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -275,7 +275,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.13.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.14.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -486,9 +486,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -518,9 +518,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -572,9 +572,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -600,9 +600,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -643,9 +643,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -676,9 +676,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -716,9 +716,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -765,9 +765,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -815,9 +815,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -843,9 +843,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -858,9 +858,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-network-changes
   validationActions: [Warn]
@@ -873,9 +873,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-network-deletions
   validationActions: [Warn]
@@ -888,9 +888,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -903,9 +903,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -918,9 +918,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -933,9 +933,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -952,9 +952,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -971,9 +971,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/version: "0.14.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.13.0-dev
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]
