@@ -98,13 +98,24 @@ func (e *Executor) beginConfirmation(ctx context.Context, held *Claim, sandboxes
 	return answers
 }
 
-// confirmsAhead reports whether the device needs an answer from the network, and can be moved twice more without harm.
-// A physical NIC would lose its link, and a bond its LACP partner. Only the probe keeps two pods from bringing the same
-// address, so that probe must directly precede the address's use.
+// confirmsAhead reports whether the device needs an answer from the network, and is worth two more moves for it.
 func (e *Executor) confirmsAhead(row *tables.DRAAllocation) bool {
-	return e.waitsForNetwork(row) && row.Attachment == nil && !row.State.Releasing() && !row.Config.AllocateOnly &&
-		row.Config.Bond == nil && !devicekind.Of(row.Manager).OwnsPort &&
-		(!row.Config.BringsAddresses() || row.Config.UsesDHCP())
+	kind := devicekind.Of(row.Manager)
+	switch {
+	case !e.waitsForNetwork(row), row.Attachment != nil, row.State.Releasing(), row.Config.AllocateOnly:
+		return false
+	case kind.OwnsPort, row.Config.Bond != nil:
+		// A physical NIC would lose its link, and a bond its LACP partner.
+		return false
+	case row.Config.BringsAddresses() && !row.Config.UsesDHCP():
+		// Only the probe keeps two pods from bringing the same address, so it must directly precede the address's use.
+		return false
+	case kind.IsHardware:
+		// A card resets a VF for each move and each change of its VLAN, which takes longer than the probe. A VF goes
+		// ahead only if its pod would otherwise get a sandbox without an address, or fail its first start.
+		return len(sourcesAmong(e.addressSteps(row))) > 0 || !e.canWaitForNetwork(row.PodUID)
+	}
+	return true
 }
 
 func (e *Executor) isConfirmed(row *tables.DRAAllocation) bool {

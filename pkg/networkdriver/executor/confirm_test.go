@@ -108,6 +108,26 @@ func TestAttachFindsTheAnswer(t *testing.T) {
 	}
 }
 
+func TestVFMovesAheadOnlyIfItsPodNeedsThat(t *testing.T) {
+	for name, c := range map[string]struct {
+		usesDHCP, isJob bool
+		probedIn        string
+	}{
+		"a Deployment": {probedIn: "/run/netns/s1"},
+		"a Job":        {isJob: true, probedIn: "/temporary"},
+		"a lease":      {usesDHCP: true, probedIn: "/temporary"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newProbeFixture(t, c.usesDHCP)
+			f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Manager = types.DeviceManagerTypeSRIOV }))
+			f.deps.Restarts = func(kubetypes.UID) bool { return !c.isJob }
+			f.mustConfirm(t)
+			require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}), name)
+			require.Equal(t, []string{c.probedIn}, f.probedIn, name)
+		})
+	}
+}
+
 func TestAttachJoinsARunningProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newProbeFixture(t, false)
