@@ -15,6 +15,8 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -51,6 +53,8 @@ type Manager struct {
 	managers    *netmanager.Host
 	bus         driverbind.Bus
 	drivers     *drivers
+	// lastCards has the cards that the last scan found.
+	lastCards atomic.Pointer[[]card]
 	// open opens the host's network namespace.
 	open func() (*nic.Place, error)
 	// readHost lists the host's interfaces and determines which of them the node uses.
@@ -95,14 +99,29 @@ func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
 	}.Run(ctx, publish)
 }
 
-// watch reports events of hardware interfaces and of interfaces stacked on others. Changes of addresses, routes and
-// pools are found by polling.
+// watch reports the link events that can change a scan's result. Changes of addresses, routes and pools are found by
+// polling.
 func (m *Manager) watch(ctx context.Context, notify func()) error {
 	return rtlink.Subscribe(ctx, "", notify, func(l netlink.Link) {
-		if l.Attrs().ParentDev != "" || l.Attrs().ParentIndex != 0 && l.Type() != "veth" && l.Type() != "netkit" {
+		if m.eventMatters(l) {
 			notify()
 		}
 	})
+}
+
+// eventMatters reports whether the link is a hardware interface, or is stacked on another. Only the first VF of a card
+// counts, because each pod with a VF would otherwise cause several scans of all PCI devices.
+func (m *Manager) eventMatters(l netlink.Link) bool {
+	attrs := l.Attrs()
+	if attrs.ParentDev == "" {
+		return attrs.ParentIndex != 0 && l.Type() != "veth" && l.Type() != "netkit"
+	}
+	pf := m.sysfs.pfOf(attrs.ParentDev)
+	if pf == "" {
+		return true
+	}
+	cards := m.lastCards.Load()
+	return cards == nil || !slices.ContainsFunc(*cards, func(c card) bool { return c.addr == pf && c.vfs > 0 })
 }
 
 func (m *Manager) readHostNetwork(nodeIPs []netip.Addr) ([]netlink.Link, *hostnet.View, error) {

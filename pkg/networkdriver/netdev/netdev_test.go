@@ -297,3 +297,21 @@ func TestNeeded(t *testing.T) {
 		IPvlan:  &v2alpha1.IPvlanDeviceManagerConfig{Parents: []v2alpha1.IPvlanParent{{IfName: "eth2"}}},
 	}))
 }
+
+func TestOnlyTheFirstVFOfACardCausesAScan(t *testing.T) {
+	const pf, vf = "0000:03:00.0", "0000:03:10.0"
+	h := newHost(t)
+	m := h.manager(nil)
+	h.card(pf, "ens1f0", "pci", pf)
+	h.scan(m)
+
+	h.card(vf, "ens1v0", "pci", vf)
+	h.write("bus/pci/devices/"+pf+"/virtfn0", "")
+	require.NoError(t, os.Symlink("../"+pf, filepath.Join(h.root, "bus/pci/devices", vf, "physfn")))
+	ofPF, ofVF := h.links[0], h.links[1]
+	require.True(t, m.eventMatters(ofVF), "the card can no longer go to a pod")
+
+	h.scan(m)
+	require.False(t, m.eventMatters(ofVF))
+	require.True(t, m.eventMatters(ofPF))
+}

@@ -28,6 +28,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 	if err != nil {
 		return types.Snapshot{}, err
 	}
+	m.lastCards.Store(&cards)
 	var s types.Snapshot
 	for _, addr := range linkless {
 		if dev, reason := m.scanLinkless(addr); reason != "" {

@@ -74,6 +74,12 @@ func (s sysfs) class(addr string) string {
 	return class
 }
 
+// pfOf returns the PCI address of a VF's PF, or "" for any other device.
+func (s sysfs) pfOf(addr string) string {
+	pf, _ := nicsysfs.Target(filepath.Join(s.dir(addr), "physfn"))
+	return pf
+}
+
 func (s sysfs) whyNoCard(addr string) string {
 	return cmp.Or(nicsysfs.Linkless(s.dir(addr)), "the device has no interface")
 }
