@@ -217,7 +217,7 @@ func (m *Manager) findUsable(d *Device, rebound bool) (*virtFn, error) {
 		return nil, errors.New(fault.Message)
 	}
 	if vf.netdev != nil && !d.checked.covers(vf.netdev) {
-		if err := m.refuseNodeInterface(vf, d.PolicyRouted); err != nil {
+		if err := m.refuseNodeInterface(vf, d); err != nil {
 			return nil, err
 		}
 	}
@@ -273,21 +273,4 @@ func (d *Device) predates(now string) bool {
 func (d *Device) wasRecreated() bool {
 	now, err := d.manager.sysfs.incarnation(d.Addr)
 	return err == nil && d.predates(now)
-}
-
-// refuseNodeInterface repeats the check of the scan, because the node may have started to use the interface since then.
-func (m *Manager) refuseNodeInterface(vf *virtFn, policyRouted bool) error {
-	dev := vf.netdev
-	view, err := m.hostNetwork()
-	if err != nil {
-		return fmt.Errorf("read the node's own network: %w", err)
-	}
-	reason := view.Reason(dev.index)
-	if policyRouted {
-		reason = view.Need(dev.index)
-	}
-	if reason != "" && !m.isLearnedWhileHeld(vf, view) {
-		return fmt.Errorf("its interface %s is part of the node's own network: it %s", dev.name, reason)
-	}
-	return m.checkNotCiliums(dev)
 }

@@ -8,8 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
-	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -33,6 +33,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 	var seen []seenVF
 	pfs := map[string]*physFn{}
 	pfFacts := map[string]filterFacts{}
+	connections := sync.OnceValues(readConnections)
 	for _, addr := range addrs {
 		vf, err := m.sysfs.virtFn(addr, pfs)
 		if errors.Is(err, errNotVF) || errors.Is(err, errGone) {
@@ -68,8 +69,8 @@ func (m *Manager) scan() (types.Snapshot, error) {
 				fault = types.Fault{}
 			}
 		}
-		if reason == "" && !m.isLearnedWhileHeld(vf, view) {
-			reason = m.usedByNode(vf.netdev, d, view)
+		if reason == "" {
+			reason = m.usedByNode(vf, d, view, connections)
 		}
 		if reason == "" {
 			if err := m.checkNotCiliums(vf.netdev); err != nil {
@@ -99,12 +100,6 @@ func (m *Manager) scan() (types.Snapshot, error) {
 
 func (m *Manager) isPrepared(vf *virtFn) bool { return m.prepared != nil && m.prepared(vf.name()) }
 
-// isLearnedWhileHeld reports whether a claim's VF has learned a default route while it waits on the host for its next
-// sandbox or its release. That does not make the VF the node's own.
-func (m *Manager) isLearnedWhileHeld(vf *virtFn, view *hostnet.View) bool {
-	return vf.netdev != nil && view.IsOnlyLearned(vf.netdev.index) && m.isPrepared(vf)
-}
-
 // missingGUID returns why an InfiniBand VF cannot join its subnet, or "".
 func (s sysfs) missingGUID(vf *virtFn) string {
 	if !vf.pf.infiniBand || !s.lacksNodeGUID(vf.addr) {
@@ -112,20 +107,6 @@ func (s sysfs) missingGUID(vf *virtFn) string {
 	}
 	return problem.Sprintf("it has no InfiniBand GUID").
 		Fix("set sriov.guidRange, and name its PF in sriov.ifaces or sriov.pfSelectors")
-}
-
-// usedByNode returns why the node needs the VF's interface, or "". dev may be nil. A default route of a policy routing
-// table does not count if a pool selects the VF anyway.
-func (m *Manager) usedByNode(dev *netdev, d *Device, view *hostnet.View) string {
-	if dev == nil {
-		return ""
-	}
-	reason := view.Reason(dev.index)
-	d.PolicyRouted = reason != "" && view.Need(dev.index) == ""
-	if reason == "" || d.PolicyRouted && m.selected != nil && m.selected(d) {
-		return ""
-	}
-	return fmt.Sprintf("its interface %s is part of the node's own network: it %s", dev.name, reason)
 }
 
 // unusable returns why the VF cannot be used. The result has no cause if the VF is usable.

@@ -145,8 +145,14 @@ func (h *hider) isSpare(vf seenVF, view *hostnet.View, hasOtherRoute bool) bool 
 	}
 	nodeIPs, _ := h.nodeIPs()
 	own, err := h.kernel.Addressing(vf.netdev.index)
-	return len(nodeIPs) > 0 && err == nil && !slices.ContainsFunc(own.Addresses, isConfigured) &&
-		(view.Reason(vf.netdev.index) == "" || view.IsOnlyLearned(vf.netdev.index) && hasOtherRoute)
+	if len(nodeIPs) == 0 || err != nil || slices.ContainsFunc(own.Addresses, isConfigured) {
+		return false
+	}
+	if view.Reason(vf.netdev.index) != "" && !(view.IsOnlyLearned(vf.netdev.index) && hasOtherRoute) {
+		return false
+	}
+	connection, err := connectionOf(own.Addresses, readConnections)
+	return err == nil && connection == ""
 }
 
 // examine returns the problem of a free VF that a manager has, and unpublishes the VF if necessary.

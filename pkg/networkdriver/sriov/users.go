@@ -14,12 +14,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
-	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // maxListedUsers keeps a PF's message within the limit of the status.
@@ -82,8 +80,7 @@ func (p *provisioner) usersOf(ctx context.Context, addr string) (users []string,
 	if err != nil {
 		return nil, err
 	}
-	nodeIPs, _ := p.nodeIPs()
-	view, err := p.kernel.HostNetwork(nodeIPs)
+	view, err := p.hostNetwork()
 	if err != nil {
 		return nil, fmt.Errorf("read the node's own network: %w", err)
 	}
@@ -98,7 +95,7 @@ func (p *provisioner) usersOf(ctx context.Context, addr string) (users []string,
 		if user := cmp.Or(p.userOf(vf), p.rdmaUserOf(vf, rdmaUsers)); user != "" {
 			users = append(users, fmt.Sprintf("VF %d: %s", vf.id, user))
 		} else if vf.netdev != nil {
-			if err := p.checkUnusedByNode(vf, view); err != nil {
+			if err := p.checkSafeToReset(vf, view); err != nil {
 				return nil, err
 			}
 			onHost = append(onHost, vf)
@@ -153,24 +150,4 @@ func (p *provisioner) rdmaUserOf(vf *virtFn, rdmaUsers func() (map[string]uint64
 		return "a program uses its RDMA device " + d.Name
 	}
 	return ""
-}
-
-// checkUnusedByNode returns an error if the node uses the VF's interface. Any global address counts, because the VF
-// may serve the node's storage without being in a pool.
-func (p *provisioner) checkUnusedByNode(vf *virtFn, view *hostnet.View) error {
-	reason := view.Reason(vf.netdev.index)
-	addressing, err := p.kernel.Addressing(vf.netdev.index)
-	if err != nil {
-		return fmt.Errorf("read the addresses of %s: %w", vf.netdev.name, err)
-	}
-	for _, a := range addressing.Addresses {
-		if reason == "" && a.Local.IsGlobalUnicast() {
-			reason = "has the address " + a.Local.String()
-		}
-	}
-	if reason == "" {
-		return nil
-	}
-	return problem.Errorf("the node uses VF %d: %s %s", vf.id, vf.netdev.name, reason).
-		Fix("remove that configuration first")
 }
