@@ -73,7 +73,7 @@ func (p *Place) Fetch(ctx context.Context, s Search) (netlink.Link, error) {
 		if path == "" {
 			continue
 		}
-		ns, err := netnamespace.Open(path)
+		ns, err := p.kernel.OpenNamespace(path)
 		if err != nil {
 			if errors.Is(err, netnamespace.ErrNone) {
 				destroyed = true
@@ -142,7 +142,7 @@ func (p *Place) awaitReturn(ctx context.Context, id Identity, timeout time.Durat
 // takeFrom moves the NIC from another namespace to the host. It returns nil if the NIC is not in that namespace.
 // searched is false if the namespace could not be searched.
 func (p *Place) takeFrom(ns *netnamespace.Namespace, s Search) (onHost netlink.Link, searched bool, err error) {
-	conn, err := rtlink.Dial(p.log, ns)
+	conn, err := p.kernel.Dial(p.log, ns)
 	if err != nil {
 		return nil, false, err
 	}

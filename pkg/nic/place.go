@@ -19,32 +19,63 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
 
+// OwnNamespace is the path of the calling thread's network namespace.
+const OwnNamespace = "/proc/thread-self/ns/net"
+
+// Kernel opens network namespaces and sockets in them. It is [Linux], or a model in tests.
+type Kernel interface {
+	// OpenNamespace is [netnamespace.Open], and Dial is [rtlink.Dial].
+	OpenNamespace(path string) (*netnamespace.Namespace, error)
+	Dial(log *slog.Logger, ns *netnamespace.Namespace) (*rtlink.Conn, error)
+}
+
+// Linux is the [Kernel] that the process runs on.
+type Linux struct{}
+
+// OpenNamespace implements [Kernel].
+func (Linux) OpenNamespace(path string) (*netnamespace.Namespace, error) {
+	return netnamespace.Open(path)
+}
+
+// Dial implements [Kernel].
+func (Linux) Dial(log *slog.Logger, ns *netnamespace.Namespace) (*rtlink.Conn, error) {
+	return rtlink.Dial(log, ns)
+}
+
 // Place is an open network namespace with an rtnetlink socket in it.
 type Place struct {
 	*rtlink.Conn
 	NS *netnamespace.Namespace
 
-	log   *slog.Logger
-	sysfs string
+	log    *slog.Logger
+	sysfs  string
+	kernel Kernel
 }
 
 // Open opens the network namespace at the path. sysfs is the mount point of a sysfs that shows the namespace, or "" if
 // there is none. The error wraps [netnamespace.ErrNone] if the path does not refer to a namespace.
 func Open(log *slog.Logger, path, sysfs string) (*Place, error) {
-	return openBy(log, path, sysfs, rtlink.Dial)
+	return OpenIn(Linux{}, log, path, sysfs)
+}
+
+// OpenIn is [Open] for a namespace of the given kernel.
+func OpenIn(kernel Kernel, log *slog.Logger, path, sysfs string) (*Place, error) {
+	return openBy(kernel, log, path, sysfs, kernel.Dial)
 }
 
 // OpenOwn opens the calling thread's namespace. It does not need the capability to enter namespaces.
 func OpenOwn(log *slog.Logger, sysfs string) (*Place, error) {
-	return openBy(log, "/proc/thread-self/ns/net", sysfs, func(log *slog.Logger, _ *netnamespace.Namespace) (*rtlink.Conn, error) {
+	dial := func(log *slog.Logger, _ *netnamespace.Namespace) (*rtlink.Conn, error) {
 		return rtlink.DialPath(log, "")
-	})
+	}
+	return openBy(Linux{}, log, OwnNamespace, sysfs, dial)
 }
 
 func openBy(
-	log *slog.Logger, path, sysfs string, dial func(*slog.Logger, *netnamespace.Namespace) (*rtlink.Conn, error),
+	kernel Kernel, log *slog.Logger, path, sysfs string,
+	dial func(*slog.Logger, *netnamespace.Namespace) (*rtlink.Conn, error),
 ) (*Place, error) {
-	ns, err := netnamespace.Open(path)
+	ns, err := kernel.OpenNamespace(path)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +84,7 @@ func openBy(
 		ns.Close()
 		return nil, err
 	}
-	return &Place{Conn: conn, NS: ns, log: log, sysfs: sysfs}, nil
+	return &Place{Conn: conn, NS: ns, log: log, sysfs: sysfs, kernel: kernel}, nil
 }
 
 // Close closes the socket and releases the namespace.

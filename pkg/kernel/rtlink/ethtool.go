@@ -20,6 +20,9 @@ type ethtoolRequest struct {
 // Ethtool sends an ethtool request (linux/ethtool.h) for the named link. data holds the request's structure and
 // receives the reply. It must be as large as the request states. The error is the kernel's errno, unwrapped.
 func (c *Conn) Ethtool(name string, data []byte) error {
+	if c.model != nil {
+		return c.model.Ethtool(name, data)
+	}
 	if len(name) >= unix.IFNAMSIZ {
 		return unix.ENODEV
 	}

@@ -46,6 +46,8 @@ type Conn struct {
 	socket *nl.SocketHandle
 	// ns is nil for the calling thread's namespace.
 	ns *netnamespace.Namespace
+	// model replaces the socket if it is not nil.
+	model Model
 
 	closing sync.Once
 
@@ -123,6 +125,9 @@ func (c *Conn) CheckStrictly() error {
 func (c *Conn) Close() { c.closing.Do(c.close) }
 
 func (c *Conn) close() {
+	if c.model != nil {
+		return
+	}
 	c.once.Do(func() { c.handleErr = net.ErrClosed })
 	if c.handle != nil {
 		c.handle.Close()
@@ -150,6 +155,7 @@ func (c *Conn) library() (*netlink.Handle, error) {
 var requestNames = map[uint16]string{
 	unix.RTM_GETLINK:     "RTM_GETLINK",
 	unix.RTM_NEWLINK:     "RTM_NEWLINK",
+	unix.RTM_SETLINK:     "RTM_SETLINK",
 	unix.RTM_NEWLINKPROP: "RTM_NEWLINKPROP",
 	unix.RTM_DELLINKPROP: "RTM_DELLINKPROP",
 	unix.RTM_DELLINK:     "RTM_DELLINK",
@@ -167,9 +173,27 @@ var requestNames = map[uint16]string{
 }
 
 // execute sends a request and returns the replies of the given type.
-func (c *Conn) execute(req *nl.NetlinkRequest, answer uint16) ([][]byte, error) {
+func (c *Conn) execute(req *nl.NetlinkRequest, answer uint16) (replies [][]byte, _ error) {
+	err := c.iterate(req, answer, func(msg []byte) bool {
+		replies = append(replies, msg)
+		return true
+	})
+	return replies, err
+}
+
+// iterate sends a request, and calls take with each reply of the given type until take returns false.
+func (c *Conn) iterate(req *nl.NetlinkRequest, answer uint16, take func(msg []byte) bool) error {
 	c.prepare(req)
-	return req.Execute(unix.NETLINK_ROUTE, answer)
+	if c.model == nil {
+		return req.ExecuteIter(unix.NETLINK_ROUTE, answer, take)
+	}
+	replies, err := c.model.Answer(req)
+	for _, msg := range replies {
+		if !take(msg) {
+			break
+		}
+	}
+	return err
 }
 
 func (c *Conn) prepare(req *nl.NetlinkRequest) {
@@ -198,9 +222,8 @@ func Dump[T any](
 		for _, d := range data {
 			req.AddData(d)
 		}
-		c.prepare(req)
 		var takeErr error
-		err := req.ExecuteIter(unix.NETLINK_ROUTE, answer, func(msg []byte) bool {
+		err := c.iterate(req, answer, func(msg []byte) bool {
 			var some []T
 			some, takeErr = take(msg)
 			list = append(list, some...)

@@ -6,6 +6,7 @@ package rtlink
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"syscall"
 
@@ -73,6 +74,10 @@ func (c *Conn) linkMessage(index int, mask uint32, attrs ...*nl.RtAttr) ([]byte,
 	req.AddData(nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(mask)))
 	for _, attr := range attrs {
 		req.AddData(attr)
+	}
+	if c.model != nil {
+		replies, err := c.execute(req, unix.RTM_NEWLINK)
+		return slices.Concat(replies...), err
 	}
 	c.prepare(req)
 	req.Seq = atomic.AddUint32(&c.socket.Seq, 1)

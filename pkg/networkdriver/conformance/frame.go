@@ -4,7 +4,6 @@
 package conformance
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -13,19 +12,14 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
-	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 const (
-	// etherType is 0x88b5, which IEEE 802 reserves for experiments, in the byte order in which a little-endian machine
-	// passes it to the kernel.
-	etherType = 0xb588
 	// A frame is sent every sendInterval for at most sendTimeout, because a link takes a while to get its carrier.
 	sendInterval = 100 * time.Millisecond
 	sendTimeout  = 15 * time.Second
@@ -61,7 +55,7 @@ var errNoFrame = errors.New("no frame")
 
 // send sends frames to the peer's address, or to filter if that is not nil. The peer then adds that address.
 func (h *Host) send(ctx context.Context, from, peer device.Device, filter net.HardwareAddr) error {
-	pod, err := nic.Open(h.log, h.pod.OwnPath(), "")
+	pod, err := nic.OpenIn(h.kernel, h.log, h.pod.OwnPath(), "")
 	if err != nil {
 		return err
 	}
@@ -74,47 +68,28 @@ func (h *Host) send(ctx context.Context, from, peer device.Device, filter net.Ha
 		}
 		links[i] = link.Attrs()
 	}
-	return kernel.OnOwnThread(func() error {
-		if err := unix.Setns(pod.NS.FD, unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("enter the test's network namespace: %w", err)
-		}
-		return exchange(ctx, links[0], links[1], filter)
-	})
-}
-
-// exchange sends frames on one interface of the thread's namespace until a frame arrives on the other interface.
-func exchange(ctx context.Context, from, to *netlink.LinkAttrs, filter net.HardwareAddr) error {
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	c, err := h.kernel.Connect(pod.NS, links[0], links[1], filter)
 	if err != nil {
-		return fmt.Errorf("open a packet socket: %w", err)
+		return err
 	}
-	defer func() { _ = unix.Close(fd) }()
-	if err := unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: etherType, Ifindex: to.Index}); err != nil {
-		return fmt.Errorf("listen on %s: %w", to.Name, err)
-	}
-	destination := &unix.SockaddrLinklayer{Protocol: etherType, Ifindex: from.Index, Halen: uint8(len(to.HardwareAddr))}
-	copy(destination.Addr[:], to.HardwareAddr)
-	if filter != nil {
-		copy(destination.Addr[:], filter)
-		request := &unix.PacketMreq{
-			Ifindex: int32(to.Index), Type: unix.PACKET_MR_UNICAST, Alen: uint16(len(filter)), Address: destination.Addr,
-		}
-		if err := unix.SetsockoptPacketMreq(fd, unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP, request); err != nil {
-			return fmt.Errorf("add a MAC filter to %s: %w", to.Name, err)
-		}
-	}
-	payload := []byte(rand.Text() + rand.Text())
-	received := make([]byte, 128)
-
+	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	for {
-		sendErr := unix.Sendto(fd, payload, 0, destination)
+		sendErr := c.Send()
 		if !concurrency.Sleep(ctx, sendInterval) {
-			return errors.Join(fmt.Errorf("%w from %s reached %s", errNoFrame, from.Name, to.Name), sendErr)
+			return errors.Join(fmt.Errorf("%w from %s reached %s", errNoFrame, links[0].Name, links[1].Name), sendErr)
 		}
-		if n, _, err := unix.Recvfrom(fd, received, 0); err == nil && bytes.HasPrefix(received[:n], payload) {
+		if c.Received() {
 			return nil
 		}
 	}
+}
+
+// Connection sends frames from one interface to another.
+type Connection interface {
+	Send() error
+	// Received reports whether one of the frames has arrived. It does not wait.
+	Received() bool
+	Close()
 }

@@ -11,13 +11,13 @@ import (
 	"net"
 	"syscall"
 
+	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
@@ -25,22 +25,45 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 )
 
+// Kernel is what a [Host] needs from its machine. It is a model in tests.
+type Kernel interface {
+	nic.Kernel
+	// NewNamespace is [netnamespace.New].
+	NewNamespace() (*netnamespace.Namespace, error)
+	// Connect returns a way to send frames between two interfaces of a namespace. The frames go to the receiver's
+	// address, or to filter if that is not nil. The receiver then adds that address.
+	Connect(ns *netnamespace.Namespace, from, to *netlink.LinkAttrs, filter net.HardwareAddr) (Connection, error)
+}
+
+// Mover is the part of podnet.Mover that a [Host] uses.
+type Mover interface {
+	HostIndex(ctx context.Context, dev types.Device) (int, error)
+	Attach(ctx context.Context, netns string, dev types.Device, index int, cfg types.DeviceConfig) (*types.Attachment, error)
+	Detach(ctx context.Context, netns string, dev types.Device) error
+}
+
 // Host is the [Node] that the calling process runs on. Its pod is a network namespace that only this process holds, so
 // the kernel returns the devices if the process dies.
 type Host struct {
-	log   *slog.Logger
-	sysfs string
-	mover *podnet.Mover
-	pod   *netnamespace.Namespace
+	log    *slog.Logger
+	kernel Kernel
+	sysfs  string
+	mover  Mover
+	pod    *netnamespace.Namespace
 }
 
 // NewHost returns a Host. sysfs is the mount point of the host's sysfs. The caller closes the Host.
-func NewHost(log *slog.Logger, sysfs string, mover *podnet.Mover) (*Host, error) {
-	pod, err := netnamespace.New()
+func NewHost(log *slog.Logger, sysfs string, mover Mover) (*Host, error) {
+	return NewHostOn(linux{}, log, sysfs, mover)
+}
+
+// NewHostOn is [NewHost] for the given kernel.
+func NewHostOn(kernel Kernel, log *slog.Logger, sysfs string, mover Mover) (*Host, error) {
+	pod, err := kernel.NewNamespace()
 	if err != nil {
 		return nil, fmt.Errorf("create a network namespace: %w", err)
 	}
-	return &Host{log: log, sysfs: sysfs, mover: mover, pod: pod}, nil
+	return &Host{log: log, kernel: kernel, sysfs: sysfs, mover: mover, pod: pod}, nil
 }
 
 // Close destroys the network namespace.
@@ -68,7 +91,7 @@ func (h *Host) Detach(ctx context.Context, d device.Device) error {
 
 // State implements [Node].
 func (h *Host) State(ctx context.Context, dev device.Device) (map[string]string, error) {
-	host, err := nic.OpenOwn(h.log, h.sysfs)
+	host, err := nic.OpenIn(h.kernel, h.log, nic.OwnNamespace, h.sysfs)
 	if err != nil {
 		return nil, err
 	}

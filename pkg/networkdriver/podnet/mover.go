@@ -71,6 +71,8 @@ type Config struct {
 	RDMA Follower
 	// Renames persists pending renames. It may be nil.
 	Renames RenameStore
+	// Kernel has the namespaces. The default is [nic.Linux].
+	Kernel nic.Kernel
 }
 
 // Mover moves links. Different devices can be moved concurrently, but the caller must serialize the calls for one
@@ -97,7 +99,7 @@ func New(log *slog.Logger, cfg Config) *Mover {
 	if cfg.HostNetNS == "" {
 		// /proc/self would refer to the main thread, which may be in a pod's namespace right now to open a socket
 		// there.
-		cfg.HostNetNS = "/proc/thread-self/ns/net"
+		cfg.HostNetNS = nic.OwnNamespace
 	}
 	if cfg.Sysfs == "" {
 		cfg.Sysfs = "/sys"
@@ -108,6 +110,9 @@ func New(log *slog.Logger, cfg Config) *Mover {
 	if cfg.FoundRanges == nil {
 		cfg.FoundRanges = func() *clusterranges.List { return nil }
 	}
+	if cfg.Kernel == nil {
+		cfg.Kernel = nic.Linux{}
+	}
 	if cfg.RDMA == nil {
 		cfg.RDMA = rdma.NewFollower()
 	}
@@ -116,7 +121,7 @@ func New(log *slog.Logger, cfg Config) *Mover {
 
 // openHost opens the host's network namespace.
 func (m *Mover) openHost() (*nic.Place, error) {
-	host, err := nic.Open(m.log, m.cfg.HostNetNS, m.cfg.Sysfs)
+	host, err := nic.OpenIn(m.cfg.Kernel, m.log, m.cfg.HostNetNS, m.cfg.Sysfs)
 	if err != nil {
 		return nil, fmt.Errorf("host: %w", err)
 	}
@@ -125,7 +130,7 @@ func (m *Mover) openHost() (*nic.Place, error) {
 
 // openPod opens a pod's network namespace, which must not be the host's.
 func (m *Mover) openPod(path string, host netnamespace.ID) (*nic.Place, error) {
-	pod, err := nic.Open(m.log, path, "")
+	pod, err := nic.OpenIn(m.cfg.Kernel, m.log, path, "")
 	if err != nil {
 		return nil, err
 	}

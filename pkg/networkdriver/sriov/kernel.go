@@ -133,17 +133,23 @@ type rtnetlink struct {
 	// netns is the path of the host network namespace, or empty for that of the calling thread. sysfs is that
 	// namespace's sysfs mount.
 	netns, sysfs string
-	socketCache  *socketCache
+	// model replaces the node's kernel if it is not nil.
+	model       nic.Kernel
+	socketCache *socketCache
 	// prepared is [Params.Prepared].
 	prepared func(name string) bool
 }
 
-func (k rtnetlink) with(do func(*nic.Place) error) error {
-	open := nic.OpenOwn
-	if k.netns != "" {
-		open = func(log *slog.Logger, sysfs string) (*nic.Place, error) { return nic.Open(log, k.netns, sysfs) }
+func (k rtnetlink) with(do func(*nic.Place) error) error { return k.socketCache.use(k.open, do) }
+
+func (k rtnetlink) open() (*nic.Place, error) {
+	switch {
+	case k.model != nil:
+		return nic.OpenIn(k.model, k.log, nic.OwnNamespace, k.sysfs)
+	case k.netns != "":
+		return nic.Open(k.log, k.netns, k.sysfs)
 	}
-	return k.socketCache.use(func() (*nic.Place, error) { return open(k.log, k.sysfs) }, do)
+	return nic.OpenOwn(k.log, k.sysfs)
 }
 
 func (k rtnetlink) HostNetwork(nodeIPs []netip.Addr) (view *hostnet.View, err error) {
