@@ -125,3 +125,9 @@
 - args: set lan --bandwidth egress=100M,ingress=1G --help
 - args: set lan --reachable-from-node --help
 - args: create lan --dhcp --slaac --allow-infrastructure --dry-run=client -o json
+- args: status --wait --timeout 5m --help
+- args: check --devices --wiring --report report.md --yes --help
+- args: diff -f networks.yaml --help
+- args: set lan --keep-on-eth0 192.168.1.240-192.168.1.249 --help
+- args: set fixed --allow-mac --help
+- args: create leased --macvlan ens2f0 --dhcp --dry-run=client -o json
