@@ -4,6 +4,8 @@
 package sriov
 
 import (
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -17,8 +19,10 @@ import (
 type burst struct {
 	inUse func(name string) bool
 
-	mu       sync.Mutex // guards pciAddrs
+	mu       sync.Mutex // guards the fields below
 	pciAddrs map[string]struct{}
+	// changed also has the addresses of earlier bursts that have caused no scan.
+	changed map[string]struct{}
 }
 
 // add records an event. pciAddr is empty unless the event is about one PCI function.
@@ -27,8 +31,18 @@ func (b *burst) add(pciAddr string) {
 	defer b.mu.Unlock()
 	if b.pciAddrs == nil {
 		b.pciAddrs = map[string]struct{}{}
+		b.changed = map[string]struct{}{}
 	}
 	b.pciAddrs[pciAddr] = struct{}{}
+	b.changed[pciAddr] = struct{}{}
+}
+
+// takeChanged returns the addresses of all events since its last call. Call it before the devices are read.
+func (b *burst) takeChanged() []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	defer clear(b.changed)
+	return slices.Collect(maps.Keys(b.changed))
 }
 
 // end ends the burst, and reports whether it was only about VFs that pods use.

@@ -97,6 +97,7 @@ type Manager struct {
 	tables       vfTables
 	stackedLinks stackedLinks
 	burst        burst
+	readings     *readings
 	hider        *hider
 	sysctls      sysctls
 }
@@ -155,7 +156,7 @@ func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
 	defer m.hider.managers.Report(m.Type().String())
 	return rescan.Loop[types.Snapshot]{
 		Logger: m.log, What: "SR-IOV VFs", Watch: m.watch, EndBurst: m.endBurst,
-		RetryFirstScan: true, Changed: m.logChanges,
+		Update: m.update, RetryFirstScan: true, Changed: m.logChanges,
 		Scan: func(last *types.Snapshot) (types.Snapshot, error) { return m.scanAndProvision(ctx, last) },
 		After: func() {
 			m.searchStackedLinks(ctx)

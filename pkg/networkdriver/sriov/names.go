@@ -15,13 +15,8 @@ type filterFacts struct {
 	pf                   device.PCI
 }
 
-// filterFactsOf reads the facts about a VF. It caches those about PFs in pfs, by PCI address.
-func (m *Manager) filterFactsOf(vf *virtFn, view *hostnet.View, pfs map[string]filterFacts) *filterFacts {
-	facts, known := pfs[vf.pf.addr]
-	if !known {
-		facts = filterFacts{pf: m.sysfs.identify(vf.pf.addr), pfAltNames: view.AltNames(vf.pf.ifIndex)}
-		pfs[vf.pf.addr] = facts
-	}
+func filterFactsOf(vf *virtFn, view *hostnet.View) *filterFacts {
+	facts := filterFacts{pf: vf.pf.identity(), pfAltNames: view.AltNames(vf.pf.ifIndex)}
 	if vf.netdev != nil {
 		facts.altNames = view.AltNames(vf.netdev.index)
 	}

@@ -105,7 +105,7 @@ func (m *Manager) admitsStaticAddress(vf *virtFn, d *Device, view *hostnet.View)
 		return false
 	}
 	described := *d // A device from the journal lacks some of what a filter compares.
-	described.facts = m.filterFactsOf(vf, view, map[string]filterFacts{})
+	described.facts = filterFactsOf(vf, view)
 	pool := device.PoolOf(described.Info(), m.hider.pools())
 	return pool.PoolName != "" && (pool.Mode == v2alpha1.ModeAllocateOnly || pool.Filter.PolicyRouted)
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
@@ -35,6 +36,8 @@ type physFn struct {
 	// speed returns the link speed in Mbit/s, or 0 if unknown. It reads on first use, because the PF's driver may have
 	// to ask the firmware.
 	speed func() int
+	// identity returns what a pool's filter compares. It reads on first use.
+	identity func() device.PCI
 	// vfIDs maps the PCI address of each VF to its index. It is filled on first use.
 	vfIDs map[string]int
 	// topologies caches the topology of the PF's VFs, by the content of their numa_node file.
@@ -67,6 +70,7 @@ func (s sysfs) physFn(addr string) (*physFn, error) {
 		}
 		return nicsysfs.Speed(s.path(addr, "net", pf.ifName))
 	})
+	pf.identity = sync.OnceValue(func() device.PCI { return s.identify(addr) })
 	pf.driver, err = s.linkBase(addr, "driver")
 	if err != nil {
 		return nil, err

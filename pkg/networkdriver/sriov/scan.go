@@ -4,12 +4,12 @@
 package sriov
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -17,34 +17,55 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// scan finds all VFs. It skips a VF that is unreadable or unusable, and records the reason. An error means that the
-// whole scan failed.
+// scan finds all VFs. An error means that the whole scan failed.
 func (m *Manager) scan() (types.Snapshot, error) {
+	m.readings = nil
+	m.burst.takeChanged()
 	m.stackedLinks.begin()
 	view, err := m.hostNetwork()
 	if err != nil {
 		return types.Snapshot{}, fmt.Errorf("read the node's own network: %w", err)
 	}
-	addrs, err := nic.PCIAddrs(m.sysfs.root)
+	m.readings, err = m.readAll(view)
 	if err != nil {
 		return types.Snapshot{}, err
 	}
+	return m.judgeAll(view), nil
+}
+
+// update is like a scan, but reads only the VFs that have had an event. It returns false if that is not enough.
+func (m *Manager) update(last types.Snapshot) (_ types.Snapshot, ok bool) {
+	// A PF that waits to be changed may wait for the very VF that has returned.
+	isWaiting := func(pf v2alpha1.PFStatus) bool { return pf.State == v2alpha1.PFWaiting }
+	if m.readings == nil || slices.ContainsFunc(last.PFs, isWaiting) {
+		return last, false
+	}
+	changed := m.burst.takeChanged()
+	m.stackedLinks.begin()
+	if !m.readAgain(m.readings, changed) {
+		return last, false
+	}
+	view, err := m.hostNetwork()
+	if err != nil {
+		return last, false
+	}
+	next := m.judgeAll(view)
+	next.PFs = last.PFs
+	next.Problems = last.Problems
+	return next, true
+}
+
+// judgeAll decides from the readings which VFs are published. It records the reason for each other one.
+func (m *Manager) judgeAll(view *hostnet.View) types.Snapshot {
 	var s types.Snapshot
 	var seen []seenVF
-	pfs := map[string]*physFn{}
-	pfFacts := map[string]filterFacts{}
 	connections := sync.OnceValues(readConnections)
-	for _, addr := range addrs {
-		vf, err := m.sysfs.virtFn(addr, pfs)
-		if errors.Is(err, errNotVF) || errors.Is(err, errGone) {
-			continue
-		}
-		reason := ""
-		fault := types.Fault{}
-		var d *Device
-		switch {
-		case err != nil:
-			reason = fmt.Sprintf("cannot be read: %v", err)
+	for _, addr := range m.readings.listed {
+		switch vf := m.readings.vfs[addr]; {
+		case vf == nil:
+		case vf.err != nil:
+			s.Skipped = append(s.Skipped,
+				types.Skipped{Device: device.PCIName(addr), Reason: fmt.Sprintf("cannot be read: %v", vf.err)})
 		case !isNetworkClass(vf.class):
 			// An accelerator can have hundreds of VFs, so they share one entry.
 			all := types.Skipped{Device: device.PCIName(vf.pf.addr),
@@ -52,50 +73,59 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			if !slices.Contains(s.Skipped, all) {
 				s.Skipped = append(s.Skipped, all)
 			}
-			continue
 		default:
-			d = m.device(vf)
-			d.facts = m.filterFactsOf(vf, view, pfFacts)
+			d := new(*vf.scanned())
+			d.facts = filterFactsOf(vf.virtFn, view)
 			seen = append(seen, seenVF{vf, d})
-			if was := m.drivers.originals.Of(addr); was != nil && vf.pf.reachable() && !was.wasRecreated() {
-				s.Devices = append(s.Devices, d.Merge(was))
-				continue
-			}
-			fault = vf.unusable()
-			reason = cmp.Or(fault.Message, m.sysfs.missingGUID(vf))
-			// A withdrawn VF gets no cause, because a claim can tolerate the taint of an unhealthy one.
-			if err := m.checkNotWithdrawn(vf.pf.addr, vf.pf.ifName); err != nil && !m.isPrepared(vf) {
-				reason = err.Error()
-				fault = types.Fault{}
-			}
+			m.judge(&s, seenVF{vf, d}, view, connections)
 		}
-		if reason == "" {
-			reason = m.usedByNode(vf, d, view, connections)
-		}
-		if reason == "" {
-			if err := m.checkNotCiliums(vf.netdev); err != nil {
-				reason = err.Error()
-			}
-		}
-		if reason == "" && vf.linkMissing() && !m.isPrepared(vf) {
-			reason = fmt.Sprintf("its interface is not in the host's network namespace although the driver %s is bound", vf.driver)
-			fault = types.Fault{Cause: types.CauseLinkMissing, Of: types.OfVF}
-		}
-		if reason != "" {
-			skipped := types.Skipped{Device: device.PCIName(addr), Reason: reason, Cause: fault.Cause, Of: fault.Of}
-			if d != nil {
-				skipped.WantedBy = device.WantedBy(d.Info(), m.hider.pools)
-			}
-			s.Skipped = append(s.Skipped, skipped)
-			continue
-		}
-		if vf.netdev != nil {
-			m.stackedLinks.addPublished(vf.netdev.index)
-		}
-		s.Devices = append(s.Devices, d)
 	}
-	m.hider.review(&s, seen, addrs, view)
-	return s, nil
+	m.hider.review(&s, seen, m.readings, view)
+	return s
+}
+
+// judge adds one VF to the snapshot, as a device or as a skipped one.
+func (m *Manager) judge(s *types.Snapshot, vf seenVF, view *hostnet.View, connections connectionReader) {
+	if was := m.drivers.originals.Of(vf.addr); was != nil && vf.pf.reachable() && !was.wasRecreated() {
+		s.Devices = append(s.Devices, vf.device.Merge(was))
+		return
+	}
+	if fault := m.whySkipped(vf, view, connections); fault.Message != "" {
+		s.Skipped = append(s.Skipped, types.Skipped{
+			Device: vf.name(), Reason: fault.Message, Cause: fault.Cause, Of: fault.Of,
+			WantedBy: device.WantedBy(vf.device.Info(), m.hider.pools),
+		})
+		return
+	}
+	if vf.netdev != nil {
+		m.stackedLinks.addPublished(vf.netdev.index)
+	}
+	s.Devices = append(s.Devices, vf.device)
+}
+
+// whySkipped returns why the VF is not published, or zero. The result has a cause only if the VF is unhealthy.
+func (m *Manager) whySkipped(vf seenVF, view *hostnet.View, connections connectionReader) types.Fault {
+	// A withdrawn VF gets no cause, because a claim can tolerate the taint of an unhealthy one.
+	if err := m.checkNotWithdrawn(vf.pf.addr, vf.pf.ifName); err != nil && !m.isPrepared(vf.virtFn) {
+		return types.Fault{Message: err.Error()}
+	}
+	if fault := vf.unusable(); fault.Cause != "" {
+		return fault
+	}
+	if reason := vf.missingGUID(); reason != "" {
+		return types.Fault{Message: reason}
+	}
+	if reason := m.usedByNode(vf.virtFn, vf.device, view, connections); reason != "" {
+		return types.Fault{Message: reason}
+	}
+	if err := vf.checkNotCiliums(); err != nil {
+		return types.Fault{Message: err.Error()}
+	}
+	if vf.linkMissing() && !m.isPrepared(vf.virtFn) {
+		return types.Fault{Cause: types.CauseLinkMissing, Of: types.OfVF, Message: fmt.Sprintf(
+			"its interface is not in the host's network namespace although the driver %s is bound", vf.driver)}
+	}
+	return types.Fault{}
 }
 
 func (m *Manager) isPrepared(vf *virtFn) bool { return m.prepared != nil && m.prepared(vf.name()) }

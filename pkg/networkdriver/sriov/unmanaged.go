@@ -48,7 +48,7 @@ type hider struct {
 
 // seenVF is a VF that a scan has found, whether it is published or not.
 type seenVF struct {
-	*virtFn
+	*reading
 	device *Device
 }
 
@@ -61,8 +61,8 @@ func (h *hider) poolOf(d *Device) poolConfig {
 	return first
 }
 
-// review updates the rules and the problems after a scan, which has listed the PCI addresses in listed.
-func (h *hider) review(s *types.Snapshot, seen []seenVF, listed []string, view *hostnet.View) {
+// review updates the rules and the problems after a scan.
+func (h *hider) review(s *types.Snapshot, seen []seenVF, read *readings, view *hostnet.View) {
 	if h.pools == nil {
 		return
 	}
@@ -71,10 +71,10 @@ func (h *hider) review(s *types.Snapshot, seen []seenVF, listed []string, view *
 	covered := slices.DeleteFunc(slices.Clone(before), func(addr string) bool {
 		return h.prepared == nil || !h.prepared(device.PCIName(addr))
 	})
-	for _, addr := range h.futureVFs(view) {
+	for _, addr := range read.future {
 		// A VF is listed before it is readable. Any other device at that address shows that the prediction is wrong.
 		isSeen := slices.ContainsFunc(seen, func(vf seenVF) bool { return vf.addr == addr })
-		if !isSeen && (!slices.Contains(listed, addr) || slices.Contains(before, addr)) {
+		if !isSeen && (!slices.Contains(read.listed, addr) || slices.Contains(before, addr)) {
 			covered = append(covered, addr)
 		}
 	}
@@ -162,7 +162,7 @@ func (h *hider) examine(s *types.Snapshot, vf seenVF, view *hostnet.View, pool p
 	if vf.netdev == nil || h.isPrepared(vf.virtFn) {
 		return p, false
 	}
-	manager := h.managerOf(vf.netdev)
+	manager := vf.networkManager()
 	isTaken := view.IsOnlyLearned(vf.netdev.index)
 	p = v2alpha1.Problem{
 		Impact: v2alpha1.ImpactNotice, Manager: h.Type().String(), Interface: vf.pf.ifName, Pools: []string{pool.PoolName},
@@ -170,7 +170,7 @@ func (h *hider) examine(s *types.Snapshot, vf seenVF, view *hostnet.View, pool p
 	if manager == "" && !isTaken {
 		p.Impact = v2alpha1.ImpactWaiting
 		p.Message = fmt.Sprintf("%s has not examined the VFs of %s yet", netmanager.Networkd, vf.pf.ifName)
-		return p, isCovered && h.managers.IsUndecided(vf.netdev.index)
+		return p, isCovered && vf.isUndecided()
 	}
 	if manager != "" && (isTaken || hidesAll(pool)) { // A tenant can send a router advertisement.
 		p.Impact = v2alpha1.ImpactDegraded
@@ -246,7 +246,7 @@ func (h *hider) replugPending(ctx context.Context) {
 // futureVFs returns the addresses that the configured VFs of unmanaged pools have once they exist. It misses a VF that
 // a pool selects by its own name or driver, so a manager has such a VF until it is replugged.
 func (h *hider) futureVFs(view *hostnet.View) (addresses []string) {
-	if !slices.ContainsFunc(h.pools(), hidesAll) {
+	if h.pools == nil || !slices.ContainsFunc(h.pools(), hidesAll) {
 		return nil
 	}
 	for _, t := range h.provisioner.targets() {

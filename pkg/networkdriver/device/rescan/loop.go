@@ -22,6 +22,8 @@ type Loop[T any] struct {
 	EndBurst func() (needsScan bool)
 	// Scan returns the complete inventory. last is the previous result, or nil if there is none yet.
 	Scan func(last *T) (T, error)
+	// Update, if set, is tried before Scan after a burst. It reads only what the events were about, or returns false.
+	Update func(last T) (next T, ok bool)
 	// RetryFirstScan keeps the loop running if the first scan fails. Otherwise, Run returns that scan's error.
 	RetryFirstScan bool
 	// Changed, if set, is called before a result is published.
@@ -33,8 +35,8 @@ type Loop[T any] struct {
 // Run scans until the context ends. A failed scan publishes nothing, so the previous inventory stays.
 func (l Loop[T]) Run(ctx context.Context, publish func(T)) error {
 	var last *T
-	return Run(ctx, l.Logger, l.Watch, l.EndBurst, func() error {
-		switch next, err := l.Scan(last); {
+	return Run(ctx, l.Logger, l.Watch, l.EndBurst, func(isForEvents bool) error {
+		switch next, err := l.next(last, isForEvents); {
 		case err != nil && last == nil && !l.RetryFirstScan:
 			return fmt.Errorf("scan for %s: %w", l.What, err)
 		case err != nil:
@@ -51,4 +53,13 @@ func (l Loop[T]) Run(ctx context.Context, publish func(T)) error {
 		}
 		return nil
 	})
+}
+
+func (l Loop[T]) next(last *T, isForEvents bool) (T, error) {
+	if isForEvents && last != nil && l.Update != nil {
+		if next, ok := l.Update(*last); ok {
+			return next, nil
+		}
+	}
+	return l.Scan(last)
 }

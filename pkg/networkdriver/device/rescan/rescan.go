@@ -33,9 +33,10 @@ const (
 // watch must call notify once it is subscribed and for every relevant event, and return when the context ends or events
 // were lost. Run then calls watch again.
 //
-// endBurst, if set, is called after each burst. If it returns false, the burst causes no scan.
+// endBurst, if set, is called after each burst. If it returns false, the burst causes no scan. The argument of scan is
+// true if only a burst has caused the call, so that the scan need not look for changes that have no event.
 func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, notify func()) error,
-	endBurst func() (needsScan bool), scan func() error) error {
+	endBurst func() (needsScan bool), scan func(isForEvents bool) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	changed := make(chan struct{}, 1)
 	var watcher sync.WaitGroup
@@ -45,7 +46,7 @@ func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, 
 
 	poll := time.NewTicker(PollInterval)
 	defer poll.Stop()
-	if err := scan(); err != nil {
+	if err := scan(false); err != nil {
 		return err
 	}
 	var (
@@ -72,15 +73,15 @@ func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, 
 				continue
 			}
 		case <-poll.C:
+			isPollDue = true
 			if quiet != nil {
-				isPollDue = true
 				continue
 			}
 		}
-		isPollDue = false
-		if err := scan(); err != nil {
+		if err := scan(!isPollDue); err != nil {
 			return err
 		}
+		isPollDue = false
 	}
 }
 

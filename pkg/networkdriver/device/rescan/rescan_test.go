@@ -49,7 +49,7 @@ func TestRun(t *testing.T) {
 			require.Empty(t, scans)
 		}
 		go func() {
-			done <- Run(ctx, slog.New(slog.DiscardHandler), script(steps), nil, func() error {
+			done <- Run(ctx, slog.New(slog.DiscardHandler), script(steps), nil, func(bool) error {
 				scans <- time.Since(start)
 				return nil
 			})
@@ -82,6 +82,6 @@ func TestRun(t *testing.T) {
 func TestRunEndsWithTheScansError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		boom := errors.New("boom")
-		require.ErrorIs(t, Run(t.Context(), slog.New(slog.DiscardHandler), script(nil), nil, func() error { return boom }), boom)
+		require.ErrorIs(t, Run(t.Context(), slog.New(slog.DiscardHandler), script(nil), nil, func(bool) error { return boom }), boom)
 	})
 }
