@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -380,7 +381,7 @@ func TestForcedLinkDoesNotHideAPulledCable(t *testing.T) {
 	onCard(t, switchdev, func(t *testing.T, m *model) {
 		var none types.DeviceConfig
 		d := m.claim(t, 0, none)
-		require.NoError(t, m.kernel.SetVFLinkState(0, 0, v2alpha1.LinkStateEnable)) // as ice_repr_open does
+		require.NoError(t, m.SetLinkState(0, nl.IFLA_VF_LINK_STATE_ENABLE)) // as ice_repr_open does
 		require.Empty(t, m.faults(t, d, none))
 		m.PullCable()
 		require.Contains(t, fmt.Sprint(m.faults(t, d, none)), noCarrier)

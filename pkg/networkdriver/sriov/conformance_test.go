@@ -34,22 +34,24 @@ var refusedFeatures = map[string][]string{
 	"mlx5-ib":        {"vlan", "vlanPriority", "802.1ad", "spoofCheck", "trust", "maxTxRate", "minTxRate"},
 	"ice":            {"rdma"},
 	"i40e":           {"802.1ad", "minTxRate", "rdma"},
-	"bnxt":           {"802.1ad"},
+	"bnxt":           {},
+	"bnxt-6.8":       {"802.1ad"},
+	"mlx5-rdma-core": {"802.1ad", "macFilter"},
 	"ionic":          {"vlanPriority", "802.1ad", "minTxRate", "macFilter", "rdma"},
 	"sfc":            {"vlanPriority", "802.1ad", "spoofCheck", "trust", "maxTxRate", "minTxRate", "macFilter", "rdma"},
 }
 
-// conformanceOf runs the suite on a model whose VF is down or up on the host.
-func conformanceOf(t *testing.T, card cardmodel.Card, up bool) (results []checkreport.Result) {
-	synctest.Test(t, func(t *testing.T) {
-		m := newModel(t, card, 2)
-		if up {
-			require.NoError(t, m.kernel.SetUp(m.LinkOf(0).Index))
-		}
-		require.Empty(t, m.faults(t, m.vf(t, 0), withVLAN(0)), "a free VF is healthy")
-		suite := conformance.Suite{Node: m, Manager: m.manager, Device: m.vf(t, 0), Peer: m.vf(t, 1), VLAN: conformanceVLAN}
-		results = suite.Run(t.Context())
-	})
+// check runs the suite on the first VF.
+func (m *model) check(t *testing.T) []checkreport.Result {
+	require.Empty(t, m.faults(t, m.vf(t, 0), withVLAN(0)), "a free VF is healthy")
+	suite := conformance.Suite{
+		Node: m.host, Manager: m.manager, Device: m.vf(t, 0), Peer: m.vf(t, 1), VLAN: conformanceVLAN,
+	}
+	return suite.Run(t.Context())
+}
+
+func conformanceOf(t *testing.T, card cardmodel.Card) (results []checkreport.Result) {
+	synctest.Test(t, func(t *testing.T) { results = newModel(t, card, 2).check(t) })
 	return results
 }
 
@@ -57,45 +59,50 @@ func conformanceOf(t *testing.T, card cardmodel.Card, up bool) (results []checkr
 func TestConformance(t *testing.T) {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 1, ' ', 0)
-	var features []string
-	for _, r := range conformanceOf(t, cardmodel.All()[0], false) {
-		features = append(features, r.Feature)
-	}
-	require.Contains(t, features, "vlan")
-	fmt.Fprintln(table, "model\t"+strings.Join(features, "\t"))
-	for _, card := range cardmodel.All() {
-		for _, up := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s/up=%t", card.Name, up), func(t *testing.T) {
-				results := conformanceOf(t, card, up)
-				row := []string{card.Name}
-				for _, r := range results {
-					want := checkreport.Works
-					if slices.Contains(refusedFeatures[card.Name], r.Feature) {
-						want = checkreport.Refused
-					}
-					assert.Equal(t, want, r.Outcome, "%s: %s", r.Feature, r.Reason)
-					assert.Equal(t, r.Outcome == checkreport.Works, r.FramePassed, r.Feature)
-					row = append(row, string(r.Outcome))
-				}
-				assert.Len(t, results, len(features))
-				if !up {
-					fmt.Fprintln(table, strings.Join(row, "\t"))
-				}
-			})
+	for i, card := range cardmodel.All() {
+		header := []string{"model"}
+		row := []string{card.Name}
+		results := conformanceOf(t, card)
+		assertSound(t, card, results)
+		for _, r := range results {
+			header = append(header, r.Feature)
+			row = append(row, string(r.Outcome))
 		}
+		if i == 0 {
+			fmt.Fprintln(table, strings.Join(header, "\t"))
+		}
+		fmt.Fprintln(table, strings.Join(row, "\t"))
 	}
 	require.NoError(t, table.Flush())
 	t.Log("\n" + text.String())
 }
 
+// assertSound asserts the verdicts on a card that has no defect.
+func assertSound(t *testing.T, card cardmodel.Card, results []checkreport.Result) {
+	t.Helper()
+	for _, r := range results {
+		want := checkreport.Works
+		if slices.Contains(refusedFeatures[card.Name], r.Feature) ||
+			r.Feature == "spoofCheck" && card.Refuses[cardmodel.SpoofCheck] != 0 {
+			want = checkreport.Refused
+		}
+		canSend := !card.InfiniBand && r.Feature != "vfio-pci"
+		if assert.Equal(t, want, r.Outcome, "%s: %s: %s", card.Name, r.Feature, r.Reason) {
+			assert.Equal(t, want == checkreport.Works && canSend, r.FramePassed, "%s: %s", card.Name, r.Feature)
+		}
+	}
+	assert.Equal(t, "vfio-pci", results[len(results)-1].Feature, "the suite has reached its last feature")
+}
+
 // tamperingNode changes the card after each attach of VF 0.
 type tamperingNode struct {
-	*model
+	*conformance.Host
+	model  *model
 	tamper func(*model) error
 }
 
 func (n tamperingNode) Attach(ctx context.Context, d device.Device, cfg types.DeviceConfig) error {
-	if err := n.model.Attach(ctx, d, cfg); err != nil || d.Info().VF.Index != 0 {
+	if err := n.Host.Attach(ctx, d, cfg); err != nil || d.Info().VF.Index != 0 {
 		return err
 	}
 	return n.tamper(n.model)
@@ -104,7 +111,7 @@ func (n tamperingNode) Attach(ctx context.Context, d device.Device, cfg types.De
 func TestConformanceFindsViolations(t *testing.T) {
 	run := func(t *testing.T, m *model, tamper func(*model) error) (results []checkreport.Result, journaled int) {
 		suite := conformance.Suite{
-			Node: tamperingNode{m, tamper}, Manager: m.manager, Device: m.vf(t, 0), Peer: m.vf(t, 1), VLAN: conformanceVLAN,
+			Node: tamperingNode{m.host, m, tamper}, Manager: m.manager, Device: m.vf(t, 0), Peer: m.vf(t, 1), VLAN: conformanceVLAN,
 			Journal: func(device.Device, types.DeviceConfig) (func() error, error) {
 				journaled++
 				return func() error { journaled--; return nil }, nil
@@ -116,12 +123,12 @@ func TestConformanceFindsViolations(t *testing.T) {
 	}
 	onCard(t, cardmodel.IGB(), func(t *testing.T, m *model) {
 		results, journaled := run(t, m, func(m *model) error { return m.SetVLAN(0, 7, 0, false) })
-		require.Contains(t, results[0].Reason, "the VFs are in VLANs 7 and 0")
+		require.Contains(t, results[0].Reason, "no frame from ens1f0v0 reached ens1f0v1")
 		require.Greater(t, len(results), 1, "the VF is restored, so the suite continues")
 		require.Zero(t, journaled)
 
 		results, _ = run(t, m, func(m *model) error { return m.SetTrust(0, true) })
-		require.Contains(t, results[0].Reason, "is not restored: VF table was")
+		require.Contains(t, results[0].Reason, "is not restored: VF trust was")
 		require.Len(t, results, 1)
 	})
 }
@@ -135,11 +142,11 @@ func TestLabConformance(t *testing.T) {
 	defer host.Close()
 	suite := conformance.Suite{Node: host, Manager: l.Manager, Device: l.device(t, 2), Peer: l.device(t, 3), VLAN: conformanceVLAN}
 	results := suite.Run(t.Context())
-	modeled := conformanceOf(t, cardmodel.IGB(), false)
+	modeled := conformanceOf(t, cardmodel.IGB())
 	for i, r := range results {
 		t.Logf("conformance: %+v", r)
 		assert.Equal(t, modeled[i].Outcome, r.Outcome, "%s: %s", r.Feature, r.Reason)
-		assert.Equal(t, modeled[i].FramePassed && r.Feature != "vfio-pci", r.FramePassed, r.Feature)
+		assert.Equal(t, modeled[i].FramePassed, r.FramePassed, r.Feature)
 	}
 	require.Len(t, results, len(modeled))
 }

@@ -15,18 +15,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/cardmodel"
 )
 
 func (*fakeKernel) VFGUIDs(int) (map[int]uint64, error) { return nil, unix.EOPNOTSUPP }
 func (*fakeKernel) SetVFGUID(int, int, uint64) error    { return unix.EOPNOTSUPP }
-
-func (k modelKernel) SetVFGUID(_, vf int, guid uint64) error { return k.node.SetGUID(vf, guid) }
-func (k modelKernel) VFGUIDs(int) (map[int]uint64, error) {
-	return rtlink.ParseVFs(k.node.PFMessage(), parseGUID)
-}
 
 func TestGUIDs(t *testing.T) {
 	card := cardmodel.MLX5InfiniBand()

@@ -133,7 +133,7 @@ func TestFailedPinIsUndone(t *testing.T) {
 func TestConformanceFindsAcceptedMACFilter(t *testing.T) {
 	card := cardmodel.IGB()
 	card.PinRefusesFilters = false
-	results := conformanceOf(t, card, false)
+	results := conformanceOf(t, card)
 	r := results[slices.IndexFunc(results, func(r checkreport.Result) bool { return r.Feature == "macFilter" })]
 	require.Equal(t, checkreport.Failed, r.Outcome)
 	require.Contains(t, r.Reason, "another MAC address")

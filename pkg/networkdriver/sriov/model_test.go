@@ -4,85 +4,90 @@
 package sriov
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 	"github.com/cilium/networkdriver/pkg/nic/nicowner"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 	"github.com/cilium/networkdriver/pkg/nic/rdma/rdmaname"
 	"github.com/cilium/networkdriver/pkg/testutils/cardmodel"
 )
 
-// modelKernel sends the manager's requests to a card model. fakeKernel answers those that do not concern the card.
+// modelKernel is the agent's own [kernel] on a card model. rest answers the requests that do not concern the card.
 type modelKernel struct {
-	*fakeKernel
+	rtnetlink
 	node *cardmodel.Node
+	rest *fakeKernel
 }
 
-func (k modelKernel) Link(index int) (link, error) {
-	l, _, err := k.node.Link(index)
-	return link{index: index, parent: l.Parent, State: nic.State{Name: l.Name, MAC: l.MAC, MTU: l.MTU, Up: l.Up}}, err
+func (k modelKernel) HostNetwork(nodeIPs []netip.Addr) (*hostnet.View, error) {
+	return k.rest.HostNetwork(nodeIPs)
+}
+func (k modelKernel) CiliumProgram(index int) (string, error) { return k.rest.CiliumProgram(index) }
+func (k modelKernel) Namespaces() ([]netnamespace.ID, error)  { return k.rest.Namespaces() }
+func (k modelKernel) RDMAUsers() (map[string]uint64, error)   { return k.rest.RDMAUsers() }
+func (k modelKernel) Replug(indexes ...int) error             { return k.rest.Replug(indexes...) }
+
+func (k modelKernel) CheckUnshared(ctx context.Context, index int, searched []netnamespace.ID) error {
+	return k.rest.CheckUnshared(ctx, index, searched)
 }
 
-func (k modelKernel) PortState(index int) (PortState, error) {
-	l, carrier, err := k.node.Link(index)
-	return PortState{Up: l.Up, Carrier: carrier}, err
+func (k modelKernel) Shared(ctx context.Context, searched []netnamespace.ID) (map[int]string, error) {
+	return k.rest.Shared(ctx, searched)
 }
 
-func (k modelKernel) SetUp(index int) error {
-	l, _, _ := k.node.Link(index)
-	l.Up = true
-	return k.node.SetLink(l)
+func (k modelKernel) WatchLinks(ctx context.Context, ready func(), changed func(int, string)) error {
+	return k.rest.WatchLinks(ctx, ready, changed)
 }
 
-// Restore returns the interface to the host with the changes that [nic.Difference] computes.
-func (k modelKernel) Restore(index int, want nic.State) error {
-	l, _, err := k.node.Link(index)
-	if err != nil {
-		return err
-	}
-	address, _ := net.ParseMAC(l.MAC)
-	if mac := nic.Difference(&netlink.Device{LinkAttrs: netlink.LinkAttrs{HardwareAddr: address}}, want).MAC; mac != nil {
-		l.MAC = mac.String()
-	}
-	l.Namespace = ""
-	l.Name = want.Name
-	l.MTU = want.MTU
-	l.Up = want.Up
-	return k.node.SetLink(l)
+// modelMachine is a card model as a [conformance.Kernel].
+type modelMachine struct{ *cardmodel.Node }
+
+func (k modelMachine) NewNamespace() (*netnamespace.Namespace, error) {
+	return k.OpenNamespace(cardmodel.Pod)
 }
 
-func (k modelKernel) VFs(int) (map[int]VFSettings, string, error) {
-	table, err := parseVFs(k.node.PFMessage())
-	return table, cardmodel.PFAddr, err
+func (k modelMachine) Connect(
+	_ *netnamespace.Namespace, from, to *netlink.LinkAttrs, filter net.HardwareAddr,
+) (conformance.Connection, error) {
+	return &modelConnection{delivers: func() bool { return k.Delivers(from.Index, to.Index, filter != nil) }}, nil
 }
 
-func (k modelKernel) SetVFVLAN(_, vf int, s VFSettings) error {
-	return k.node.SetVLAN(vf, s.VLAN, s.QoS, s.VLANProto == unix.ETH_P_8021AD)
+type modelConnection struct {
+	delivers   func() bool
+	hasArrived bool
 }
-func (k modelKernel) SetVFMAC(_, vf int, mac string) error     { return k.node.SetMAC(vf, mac) }
-func (k modelKernel) SetVFTrust(_, vf int, on bool) error      { return k.node.SetTrust(vf, on) }
-func (k modelKernel) SetVFSpoofCheck(_, vf int, on bool) error { return k.node.SetSpoofCheck(vf, on) }
-func (k modelKernel) SetVFRates(_, vf, minTx, maxTx int) error {
-	return k.node.SetRates(vf, minTx, maxTx)
+
+func (c *modelConnection) Send() error {
+	c.hasArrived = c.hasArrived || c.delivers()
+	return nil
 }
-func (k modelKernel) SetVFLinkState(_, vf int, state string) error {
-	return k.node.SetLinkState(vf, uint32(slices.Index(linkStates, state)))
+func (c *modelConnection) Received() bool { return c.hasArrived }
+func (c *modelConnection) Close()         {}
+
+// modelMover is the agent's mover without a network's IP configuration, which the model lacks and no card sees.
+type modelMover struct{ *podnet.Mover }
+
+func (m modelMover) Attach(
+	ctx context.Context, netns string, d types.Device, index int, cfg types.DeviceConfig,
+) (*types.Attachment, error) {
+	cfg.Joined = nil
+	return m.Mover.Attach(ctx, netns, d, index, cfg)
 }
 
 // modelSocket sends the requests of an [rdma.Follower] to a card model, which has no Soft-RoCE devices.
@@ -110,23 +115,30 @@ func (s modelSocket) Move(d *netlink.RdmaLink, to *netnamespace.Namespace) error
 
 func (modelSocket) Close() {}
 
-// model is a manager on a card model. It implements conformance.Node, with the steps that package podnet takes.
+// model is a manager on a card model, with a pod.
 type model struct {
 	*cardmodel.Node
-	manager   *Manager
-	kernel    modelKernel
-	follower  *rdma.Follower
-	host, pod *netnamespace.Namespace
+	manager *Manager
+	kernel  modelKernel
+	mover   *podnet.Mover
+	host    *conformance.Host
+	pod     *netnamespace.Namespace
 }
 
 func newModel(t *testing.T, card cardmodel.Card, vfs int) *model {
+	log := slog.New(slog.DiscardHandler)
 	node := cardmodel.NewNode(t, card, vfs)
+	follower := rdma.NewFollowerOn(func(ns *netnamespace.Namespace) (rdma.Socket, error) {
+		return modelSocket{node: node, namespace: ns.Path}, nil
+	})
+	mover := podnet.New(log, podnet.Config{Kernel: node, Sysfs: node.Sysfs, RDMA: follower})
+	host, err := conformance.NewHostOn(modelMachine{node}, log, node.Sysfs, modelMover{mover})
+	require.NoError(t, err)
 	m := &model{
-		Node: node, host: &netnamespace.Namespace{}, pod: &netnamespace.Namespace{Path: "pod"},
-		kernel: modelKernel{&fakeKernel{settings: map[int]nic.Settings{}}, node},
-		follower: rdma.NewFollowerOn(func(ns *netnamespace.Namespace) (rdma.Socket, error) {
-			return modelSocket{node: node, namespace: ns.Path}, nil
-		}),
+		Node: node, mover: mover, host: host, pod: &netnamespace.Namespace{Path: cardmodel.Pod},
+		kernel: modelKernel{
+			rtnetlink{log: log, sysfs: node.Sysfs, model: node, socketCache: &socketCache{}}, node, &fakeKernel{},
+		},
 	}
 	m.start(Params{Owners: ownership.NICs{Dir: nicowner.Dir(t.TempDir())}})
 	return m
@@ -176,36 +188,13 @@ func (m *model) faults(t *testing.T, d device.Device, cfg types.DeviceConfig) []
 }
 
 func (m *model) Attach(ctx context.Context, d device.Device, cfg types.DeviceConfig) error {
-	info := d.Info()
-	if cfg.RDMA {
-		if err := m.follower.Enter(info.RDMADevice(), m.host, m.pod, ""); err != nil {
-			return err
-		}
-	}
-	if d.Link().IsZero() {
-		return nil
-	}
-	l := m.LinkOf(info.VF.Index)
-	l.Namespace = m.pod.Path
-	l.Up = true
-	l.MAC = cmp.Or(cfg.MAC, l.MAC)
-	return nicdriver.Retry(ctx, func() error { return m.SetLink(l) })
+	return m.host.Attach(ctx, d, cfg)
 }
 
-func (m *model) Detach(_ context.Context, d device.Device) error {
-	info := d.Info()
-	if _, inPod := m.FindRDMA(info.RDMADevice().Name, m.pod.Path); inPod {
-		if err := m.follower.Return(info.RDMADevice(), m.host, m.pod, ""); err != nil {
-			return err
-		}
-	}
-	l := m.LinkOf(info.VF.Index)
-	if d.Link().IsZero() || l.Index == 0 {
-		return nil
-	}
-	return m.kernel.Restore(l.Index, device.IdleState(d))
-}
+func (m *model) Detach(ctx context.Context, d device.Device) error { return m.host.Detach(ctx, d) }
 
+// Send returns why a frame from a prepared device would not reach its peer. Unlike the device check, it also knows that
+// for RDMA and for a userspace driver.
 func (m *model) Send(_ context.Context, from device.Device, cfg types.DeviceConfig, peer device.Device) error {
 	id := from.Info().VF.Index
 	if cfg.RDMA {
@@ -214,13 +203,4 @@ func (m *model) Send(_ context.Context, from device.Device, cfg types.DeviceConf
 		}
 	}
 	return m.Node.Send(id, peer.Info().VF.Index)
-}
-
-func (m *model) Overhears(_ context.Context, d, _ device.Device) (bool, error) {
-	return m.AcceptsMACFilter(d.Info().VF.Index), nil
-}
-
-func (m *model) State(_ context.Context, dev device.Device) (map[string]string, error) {
-	d := dev.Info()
-	return m.Node.State(d.VF.Index), nil
 }

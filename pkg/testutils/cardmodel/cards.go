@@ -2,10 +2,11 @@
 // Copyright Authors of the Cilium Network Driver
 
 // Package cardmodel models SR-IOV network cards for tests. A [Card] describes a card's kernel drivers as data, and a
-// [Node] simulates that card: it keeps a sysfs tree in a directory and has methods that replace system calls.
+// [Node] simulates that card: it keeps a sysfs tree in a directory, and answers rtnetlink and ethtool requests in place
+// of the kernel. [Generate] combines the cards with the habits of other drivers.
 //
-// The behavior is read from the source of Linux 6.12, and a comment names the function behind each fact. Firmware is
-// not modeled, and all durations are estimates. A Node waits with package time, so run it under testing/synctest.
+// The behavior is read from the source of Linux, and a comment names the function behind each fact. Firmware is not
+// modeled, and all durations are estimates. A Node waits with package time, so run it under testing/synctest.
 package cardmodel
 
 import (
@@ -65,13 +66,42 @@ type Card struct {
 	// InitialSpoofCheck turns the check on for a new VF. The check drops frames whose source is not the table's address.
 	InitialSpoofCheck bool
 
+	// HidesVLANProtocol makes the VF table show 802.1Q for every VLAN. The PF then also ignores a request that changes
+	// only the protocol.
+	HidesVLANProtocol bool
+	// MACStall is how long a change of the interface's address holds the kernel's lock before it fails with EAGAIN. The
+	// PF gets the request only afterwards, and its answer changes the interface or not.
+	MACStall time.Duration
+
 	// ResetTime is how long a VF is in a reset after its driver changed. The VF table then lacks the VF, and requests
 	// for it fail with ResetError.
 	ResetTime  time.Duration
 	ResetError unix.Errno
-	// Restarts lists the settings after which the VF's interface answers EBUSY for RestartTime.
-	Restarts    []Setting
-	RestartTime time.Duration
+	// ResetKeepsEntry leaves the VF in the VF table during a reset.
+	ResetKeepsEntry bool
+	// Restarts lists the settings after which the VF's interface answers EBUSY for RestartTime. TrustRestartTime
+	// replaces that time for a change of trust, if it is longer.
+	Restarts                      []Setting
+	RestartTime, TrustRestartTime time.Duration
+	// RestartIsReset makes the PF treat a VF that restarts like one in a reset.
+	RestartIsReset bool
+	// QueuesRestart makes a change of rings or channels restart the interface. The request waits for that with the
+	// kernel's lock, and fails with EBUSY if that takes too long. The change takes effect all the same.
+	QueuesRestart bool
+	// CarrierTime is how long a VF's interface has no carrier after it went up or restarted.
+	CarrierTime time.Duration
+
+	// HidesRSSWhileDown makes an interface that is down report a key and a table of zeros.
+	HidesRSSWhileDown bool
+	// RSSKey says when the driver draws another key.
+	RSSKey KeyLifetime
+	// VLANTakesOffloads leaves the VLAN offloads out of an interface that is created in a port VLAN.
+	VLANTakesOffloads bool
+
+	// UdevDelay is how long a new interface has the kernel's name. With UdevNamesRDMA, the same holds for an RDMA device
+	// that appears on the host.
+	UdevDelay     time.Duration
+	UdevNamesRDMA bool
 
 	// RDMAPrefix starts the names of the RDMA devices. It is empty if VFs have none.
 	RDMAPrefix string
@@ -82,12 +112,46 @@ type Card struct {
 
 	// CreateTime is the time to create one VF, and BindTime the time to bind or unbind its kernel driver.
 	CreateTime, BindTime time.Duration
+
+	// Defect breaks the card.
+	Defect Defect
 }
+
+// KeyLifetime is how long an RSS key lasts.
+type KeyLifetime int
+
+const (
+	// KeyPerBoot is the key that netdev_rss_key_fill gives to all drivers.
+	KeyPerBoot KeyLifetime = iota
+	// KeyPerBind is drawn for each new interface.
+	KeyPerBind
+	// KeyPerOpen is drawn whenever the interface goes up, and cannot be set.
+	KeyPerOpen
+)
+
+// Defect is a way in which a card is broken. No driver is meant to behave like this.
+type Defect string
+
+// The defects.
+const (
+	DropsFrames Defect = "drops all frames"
+	// DropsPinnedVLAN needs a VLAN and an address that the PF has set, at the same time.
+	DropsPinnedVLAN Defect = "drops the frames of a pinned VF in a VLAN"
+	NoCarrier       Defect = "gives a VF no carrier"
+	IgnoresVLAN     Defect = "reports a VLAN and does not apply it"
+	IgnoresPin      Defect = "accepts MAC filters in spite of a pin"
+	FailsVLAN       Defect = "answers a request for a VLAN with an I/O error"
+	StaysBusy       Defect = "answers each request for a VLAN with EAGAIN"
+	KeepsVLAN       Defect = "does not clear a VLAN"
+)
 
 // All returns the models. igb is first.
 func All() []Card {
 	return []Card{IGB(), MLX5(), MLX5Switchdev(), MLX5InfiniBand(), ICE(), I40E(), BNXT(), Ionic(), SFC()}
 }
+
+// Variants returns some of the models on other hosts.
+func Variants() []Card { return []Card{OldBNXT(), MLX5WithRDMACore()} }
 
 // IGB returns the Intel 82576, which QEMU emulates.
 func IGB() Card {
@@ -118,6 +182,15 @@ func MLX5() Card {
 	}
 }
 
+// MLX5WithRDMACore returns the same port on a host that has the udev rules of rdma-core.
+func MLX5WithRDMACore() Card {
+	c := MLX5()
+	c.Name = "mlx5-rdma-core"
+	c.UdevDelay = 1500 * time.Millisecond
+	c.UdevNamesRDMA = true // rdma_rename
+	return c
+}
+
 // MLX5Switchdev returns the same port after a change to switchdev mode. The VF table then shows every link as disabled
 // (esw_offloads_enable), and a VF has a link while its representor is up (mlx5e_rep_open).
 func MLX5Switchdev() Card {
@@ -144,6 +217,9 @@ func MLX5InfiniBand() Card {
 	return c
 }
 
+// iavfMACStall is the timeout of iavf_set_mac, which always expires since Linux 6.15.
+const iavfMACStall = 2500 * time.Millisecond
+
 // ICE returns an Intel E810 whose firmware has double VLAN mode.
 func ICE() Card {
 	return Card{
@@ -154,7 +230,9 @@ func ICE() Card {
 		InitialSpoofCheck: true,                                 // ice_initialize_vf_entry
 		ResetTime:         time.Second, ResetError: unix.EINVAL, // ice_check_vf_ready_for_cfg
 		Restarts: []Setting{VLAN, Trust, MAC}, RestartTime: 700 * time.Millisecond, // ice_reset_vf, iavf_open
-		CreateTime: 100 * time.Millisecond, BindTime: 300 * time.Millisecond,
+		MACStall:      iavfMACStall, // iavf_set_mac
+		QueuesRestart: true,         // iavf_set_ringparam, iavf_set_channels
+		CreateTime:    100 * time.Millisecond, BindTime: 300 * time.Millisecond,
 	}
 }
 
@@ -172,20 +250,34 @@ func I40E() Card {
 		InitialSpoofCheck: true,                                            // i40e_alloc_vfs
 		ResetTime:         400 * time.Millisecond, ResetError: unix.EINVAL, // i40e_validate_vf
 		Restarts: []Setting{VLAN, Trust, MAC}, RestartTime: 700 * time.Millisecond, // i40e_vc_reset_vf, iavf_open
-		CreateTime: 350 * time.Millisecond, BindTime: 300 * time.Millisecond,
+		TrustRestartTime: 10 * time.Second, // i40e_ndo_set_vf_trust, as reported with a patch for iavf_set_mac
+		MACStall:         iavfMACStall,     // iavf_set_mac
+		QueuesRestart:    true,             // iavf_set_ringparam, iavf_set_channels
+		CreateTime:       350 * time.Millisecond, BindTime: 300 * time.Millisecond,
 	}
 }
 
-// BNXT returns a Broadcom NetXtreme-E whose firmware lacks 802.1ad for VFs. Older kernels also refuse a priority.
+// BNXT returns a Broadcom NetXtreme-E whose firmware has 802.1ad for VFs. Older kernels refuse a priority.
 func BNXT() Card {
 	return Card{
 		Name: "bnxt", PFDriver: "bnxt_en", VFDriver: "bnxt_en", Vendor: "0x14e4", VFDeviceID: "0x1806",
-		Refuses:           map[Setting]unix.Errno{QinQ: unix.EPROTONOSUPPORT}, // bnxt_set_vf_vlan
-		MirrorsMAC:        true,                                               // bnxt_vf_configure_mac
-		PinRefusesFilters: true,                                               // bnxt_vf_validate_set_mac
+		HidesVLANProtocol: true,       // bnxt_get_vf_config, bnxt_set_vf_vlan
+		HidesRSSWhileDown: true,       // bnxt_get_rxfh
+		RSSKey:            KeyPerBind, // bnxt_init_vnics
+		MirrorsMAC:        true,       // bnxt_vf_configure_mac
+		PinRefusesFilters: true,       // bnxt_vf_validate_set_mac
 		RDMAPrefix:        "bnxt_re",
 		CreateTime:        100 * time.Millisecond, BindTime: 200 * time.Millisecond,
 	}
+}
+
+// OldBNXT returns the same card on a kernel before 6.9, and with firmware that lacks 802.1ad.
+func OldBNXT() Card {
+	c := BNXT()
+	c.Name = "bnxt-6.8"
+	c.Refuses = map[Setting]unix.Errno{QinQ: unix.EPROTONOSUPPORT} // bnxt_set_vf_vlan
+	c.RSSKey = KeyPerOpen                                          // bnxt_init_vnics, bnxt_set_rxfh
+	return c
 }
 
 // Ionic returns an AMD Pensando card. Its spoof check is in the firmware, and the model assumes the same rule as mlx5's.

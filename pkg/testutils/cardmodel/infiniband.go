@@ -17,13 +17,18 @@ const fullMember = 0x8000
 
 // SetGUID sets a VF's node and port GUID (mlx5_ib_set_vf_guid). The VF's driver reads them only when it is bound.
 func (n *Node) SetGUID(vf int, guid uint64) error {
+	return n.withRTNL(func() error { return n.setGUID(vf, guid) })
+}
+
+func (n *Node) setGUID(vf int, guid uint64) error {
 	if !n.Card.InfiniBand {
 		return unix.EOPNOTSUPP // handle_vf_guid
 	}
-	return n.withVF(VFAddr(vf), func(f *function) error {
-		f.entry.GUID = guid
-		return nil
-	})
+	if vf >= len(n.vfs) {
+		return unix.EINVAL
+	}
+	n.vfs[vf].entry.GUID = guid
+	return nil
 }
 
 func formatGUID(guid uint64) string {

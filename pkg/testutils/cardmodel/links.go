@@ -6,6 +6,7 @@ package cardmodel
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -23,6 +24,11 @@ type Link struct {
 
 	of       *function
 	portName string
+	// master is the index of the switch that the interface is a port of, or 0.
+	master int
+	// tuning is nil for an interface without ethtool settings.
+	tuning  *tuning
+	upSince time.Time
 }
 
 // ipoibPrefixLen is the length of the text of an IPoIB address before its GUID.
@@ -52,6 +58,8 @@ func (n *Node) addOwnLink(f *function) {
 			n.serial>>8, n.serial&0xff, f.id+2)
 	}
 	f.link = n.addLink(f, name, mac, "")
+	f.link.tuning = n.newTuning(f)
+	n.nameLink(f.link)
 }
 
 func (n *Node) removeOwnLink(f *function) {
@@ -89,15 +97,29 @@ func (n *Node) hide(l *Link) {
 	}
 }
 
-// Link returns the interface with the given index, in any namespace, and whether it has a carrier.
-func (n *Node) Link(index int) (_ Link, carrier bool, _ error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	l := n.links[index]
-	if l == nil {
-		return Link{}, false, unix.ENODEV
+func (n *Node) byName(namespace, name string) *Link {
+	for _, l := range n.links {
+		if l.Namespace == namespace && l.Name == name {
+			return l
+		}
 	}
-	return *l, l.Up && (l != n.pf.link || !n.noCable), nil
+	return nil
+}
+
+func (n *Node) hasCarrier(l *Link) bool {
+	switch {
+	case !l.Up:
+		return false
+	case l == n.pf.link:
+		return !n.noCable
+	case l.of == nil || l != l.of.link: // a bond or a representor
+		return true
+	case n.Card.Defect == NoCarrier:
+		return false
+	case l.of.representor != nil && !l.of.representor.Up, l.of.representor == nil && l.of.entry.LinkState == linkDisable:
+		return false
+	}
+	return min(time.Since(l.upSince), time.Since(l.of.busyUntil)) >= n.Card.CarrierTime
 }
 
 // LinkOf returns the interface of a VF, in any namespace. The index is 0 if the VF has none.
@@ -110,39 +132,104 @@ func (n *Node) LinkOf(vf int) (l Link) {
 	return l
 }
 
-// SetLink gives the interface with want's index the namespace, MAC address, MTU, name and state of want. Like
-// do_setlink, it applies them in that order and stops at the first error.
+// SetLink gives the interface with want's index the namespace, MAC address, MTU, name and state of want.
 func (n *Node) SetLink(want Link) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	l := n.links[want.Index]
-	if l == nil {
-		return unix.ENODEV
-	}
-	if l.Namespace != want.Namespace || l.MAC != want.MAC || l.MTU != want.MTU || l.Name != want.Name {
-		n.hide(l)
-		defer n.show(l)
-	}
-	if l.Namespace != want.Namespace {
-		n.setUp(l, false)
-		l.Namespace = want.Namespace
-	}
-	if l.MAC != want.MAC {
-		if n.Card.InfiniBand && l.MAC[:ipoibPrefixLen] != want.MAC[:ipoibPrefixLen] {
-			return unix.EINVAL // ipoib_check_lladdr
+	return n.withRTNL(func() error {
+		l := n.links[want.Index]
+		if l == nil {
+			return unix.ENODEV
 		}
-		if err := n.chooseMAC(l.of, want.MAC); err != nil {
+		ch := linkChange{namespace: &want.Namespace, mtu: want.MTU, name: want.Name, up: &want.Up}
+		if want.MAC != l.MAC {
+			ch.mac = want.MAC
+		}
+		return n.change(l, ch)
+	})
+}
+
+// linkChange is a request to change an interface. A zero field changes nothing.
+type linkChange struct {
+	namespace *string
+	mac       string
+	mtu       int
+	// name may be a pattern with %d.
+	name string
+	up   *bool
+}
+
+// change applies the fields in order and stops at the first error, as do_setlink does.
+func (n *Node) change(l *Link, ch linkChange) error {
+	if ch.namespace != nil && *ch.namespace != l.Namespace {
+		n.setUp(l, false)
+		n.update(l, func() { l.Namespace = *ch.namespace })
+	}
+	if ch.mac != "" {
+		if err := n.changeMAC(l, ch.mac); err != nil {
 			return err
 		}
-		l.MAC = want.MAC
 	}
-	l.MTU = want.MTU
-	l.Name = want.Name
-	if want.Up && !l.Up && time.Now().Before(l.of.busyUntil) {
+	if ch.mtu != 0 && ch.mtu != l.MTU {
+		n.update(l, func() { l.MTU = ch.mtu })
+	}
+	if ch.name != "" && ch.name != l.Name {
+		if err := n.rename(l, ch.name); err != nil {
+			return err
+		}
+	}
+	if ch.up == nil {
+		return nil
+	}
+	if *ch.up && !l.Up && time.Now().Before(l.of.busyUntil) {
 		return unix.EBUSY
 	}
-	n.setUp(l, want.Up)
+	n.setUp(l, *ch.up)
 	return nil
+}
+
+// update changes what sysfs shows of an interface.
+func (n *Node) update(l *Link, change func()) {
+	n.hide(l)
+	change()
+	n.show(l)
+}
+
+func (n *Node) rename(l *Link, pattern string) error {
+	name := pattern
+	if strings.Contains(pattern, "%d") {
+		for number := 0; name == pattern || n.byName(l.Namespace, name) != nil; number++ {
+			name = fmt.Sprintf(pattern, number)
+		}
+	}
+	if n.byName(l.Namespace, name) != nil {
+		return unix.EEXIST
+	}
+	n.update(l, func() { l.Name = name })
+	return nil
+}
+
+// mailboxTime is how long a PF takes to answer its VF.
+const mailboxTime = 5 * time.Millisecond
+
+func (n *Node) changeMAC(l *Link, mac string) error {
+	apply := func() error {
+		if n.links[l.Index] != l {
+			return unix.ENODEV
+		}
+		if err := n.chooseMAC(l.of, mac); err != nil {
+			return err
+		}
+		n.update(l, func() { l.MAC = mac })
+		return nil
+	}
+	switch {
+	case n.Card.InfiniBand && l.MAC[:ipoibPrefixLen] != mac[:ipoibPrefixLen]:
+		return unix.EINVAL // ipoib_check_lladdr
+	case n.Card.MACStall == 0:
+		return apply()
+	}
+	n.stall(n.Card.MACStall)
+	n.later(max(time.Until(l.of.busyUntil), 0)+mailboxTime, func() { _ = apply() })
+	return unix.EAGAIN
 }
 
 func (n *Node) setUp(l *Link, up bool) {
@@ -155,6 +242,12 @@ func (n *Node) setUp(l *Link, up bool) {
 	}
 	if l.Up && !up {
 		l.of.lacksFilter = false
+	}
+	if up && !l.Up {
+		l.upSince = time.Now()
+		if l.tuning != nil && n.Card.RSSKey == KeyPerOpen {
+			l.tuning.key = n.randomKey()
+		}
 	}
 	l.Up = up
 }
@@ -179,6 +272,9 @@ func (n *Node) ChooseMAC(vf int, mac string) error {
 
 // SetRepresentorUp sets the state of a VF's representor.
 func (n *Node) SetRepresentorUp(vf int, up bool) { n.locked(func() { n.vfs[vf].representor.Up = up }) }
+
+// DisconnectRepresentor removes a VF's representor from the switch.
+func (n *Node) DisconnectRepresentor(vf int) { n.locked(func() { n.vfs[vf].representor.master = 0 }) }
 
 // PullCable removes the PF's carrier.
 func (n *Node) PullCable() { n.locked(func() { n.noCable = true }) }

@@ -27,6 +27,8 @@ const (
 	// rootPort is the sysfs directory that holds all PCI functions.
 	rootPort = "devices/pci0000:00/0000:00:01.0"
 	maxVFs   = 128
+	// switchIndex is the interface index of the switch that has the representors as its ports.
+	switchIndex = 1 << 20
 )
 
 // VFAddr returns the PCI address of a VF.
@@ -41,6 +43,9 @@ type Node struct {
 
 	tb testing.TB
 
+	// rtnl is the kernel's lock. It is a channel, because time does not pass in synctest while one waits for a mutex.
+	rtnl chan struct{}
+
 	mu    sync.Mutex // guards the fields below and the tree; nobody waits while holding it
 	pf    *function
 	vfs   []*function
@@ -50,6 +55,12 @@ type Node struct {
 	// noCable is true while the PF has no carrier. bond is the PF's bond, or nil.
 	noCable bool
 	bond    *Link
+	// hasBooted is false while NewNode creates the devices, which udev has named long ago.
+	hasBooted bool
+	// keys counts the random RSS keys.
+	keys     int
+	stalled  time.Duration
+	requests []string
 }
 
 // function is a PCI function. id is -1 for the PF.
@@ -68,9 +79,10 @@ type function struct {
 	resetUntil, busyUntil time.Time
 }
 
-// NewNode returns a node whose card has the given number of VFs. The PF and all representors are up.
+// NewNode returns a node whose card has the given number of VFs. The PF is up, and all representors are up and
+// connected to a switch.
 func NewNode(tb testing.TB, card Card, vfs int) *Node {
-	n := &Node{Card: card, Sysfs: tb.TempDir(), tb: tb, links: map[int]*Link{}}
+	n := &Node{Card: card, Sysfs: tb.TempDir(), tb: tb, links: map[int]*Link{}, rtnl: make(chan struct{}, 1)}
 	n.mkdir("bus/pci/drivers/" + vfioDriver)
 	n.mkdir("devices/virtual/misc/rdma_cm")
 	n.pf = n.addFunction(-1, PFAddr)
@@ -83,6 +95,7 @@ func NewNode(tb testing.TB, card Card, vfs int) *Node {
 	for range vfs {
 		n.addVF()
 	}
+	n.hasBooted = true
 	return n
 }
 
@@ -123,6 +136,7 @@ func (n *Node) addVF() {
 		f.entry.LinkState = linkDisable
 		f.representor = n.addLink(n.pf, fmt.Sprint("rep", id), n.randomMAC(), fmt.Sprint("pf0vf", id))
 		f.representor.Up = true
+		f.representor.master = switchIndex
 	}
 	n.bind(f, n.Card.VFDriver)
 }
@@ -183,6 +197,7 @@ func (n *Node) WriteAttribute(path, value string) error {
 			if f.driver == "" {
 				return unix.ENODEV
 			}
+			n.record("vf", f.id, "unbind")
 			n.unbind(f)
 			return nil
 		})
@@ -197,6 +212,7 @@ func (n *Node) WriteAttribute(path, value string) error {
 			case f.override != dir && (f.override != "" || dir != n.Card.VFDriver):
 				return unix.ENODEV
 			}
+			n.record("vf", f.id, "bind", dir)
 			n.bind(f, dir)
 			return nil
 		})

@@ -9,8 +9,8 @@ import (
 	"fmt"
 )
 
-// Send returns why a frame from one VF does not reach another VF, or nil if it does. A userspace driver sends with the
-// VF table's address, or else with a random one.
+// Send returns why a frame from one VF does not reach another VF once their links have settled, or nil if it does. A
+// userspace driver sends with the VF table's address, or else with a random one.
 func (n *Node) Send(from, to int) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -27,17 +27,34 @@ func (n *Node) Send(from, to int) error {
 		return fmt.Errorf("the spoof check drops frames from %s, because the VF table has %q", source, a.MAC)
 	case receiver.lacksFilter:
 		return fmt.Errorf("the PF has no filter for the address of VF %d", to)
+	case n.Card.Defect == DropsFrames, n.Card.Defect == DropsPinnedVLAN && a.Pinned && a.VLAN != 0:
+		return fmt.Errorf("the card %s", n.Card.Defect)
+	case n.Card.Defect == IgnoresVLAN:
 	case a.VLAN != b.VLAN || a.QinQ != b.QinQ:
 		return fmt.Errorf("the VFs are in VLANs %d and %d", a.VLAN, b.VLAN)
 	}
 	return nil
 }
 
+// Delivers reports whether a frame from the interface with one index reaches that with another index right now. If
+// isForFilter is true, the frame is for an address that the receiver has added.
+func (n *Node) Delivers(fromIndex, toIndex int, isForFilter bool) bool {
+	var from, to *Link
+	haveCarriers := false
+	n.locked(func() {
+		from = n.links[fromIndex]
+		to = n.links[toIndex]
+		haveCarriers = from != nil && to != nil && n.hasCarrier(from) && n.hasCarrier(to)
+	})
+	return haveCarriers && n.Send(from.of.id, to.of.id) == nil && (!isForFilter || n.AcceptsMACFilter(to.of.id))
+}
+
 // AcceptsMACFilter reports whether the PF would give a VF the frames for another address than its own. In switchdev
 // mode, a VF's filters do not reach the switch.
 func (n *Node) AcceptsMACFilter(vf int) bool {
 	e := n.Entry(vf)
-	return !n.Card.InfiniBand && !n.Card.Switchdev && (!n.Card.PinRefusesFilters || !e.Pinned || e.Trust)
+	refuses := n.Card.PinRefusesFilters && e.Pinned && !e.Trust && n.Card.Defect != IgnoresPin
+	return !n.Card.InfiniBand && !n.Card.Switchdev && !refuses
 }
 
 func (n *Node) checkLink(f *function) error {
@@ -48,6 +65,8 @@ func (n *Node) checkLink(f *function) error {
 		return fmt.Errorf("the interface of VF %d is down", f.id)
 	case f.representor != nil && !f.representor.Up, f.representor == nil && f.entry.LinkState == linkDisable:
 		return fmt.Errorf("the PF keeps the link of VF %d down", f.id)
+	case f.representor != nil && f.representor.master == 0:
+		return fmt.Errorf("the representor of VF %d is in no switch", f.id)
 	}
 	return nil
 }
@@ -69,6 +88,7 @@ func (n *Node) State(vf int) map[string]string {
 			mac = mac[ipoibPrefixLen:]
 		}
 		state["interface"] = fmt.Sprintf("%s in %q, %s, MTU %d, up %t", l.Name, l.Namespace, mac, l.MTU, l.Up)
+		n.describeTuning(l.tuning, state)
 	}
 	if f.rdma != nil {
 		device := *f.rdma

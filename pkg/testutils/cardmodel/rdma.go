@@ -63,6 +63,7 @@ func (n *Node) addRDMA(f *function) {
 		f.rdma.guid = formatGUID(f.entry.GUID)
 	}
 	n.showRDMA(f)
+	n.nameRDMA(f)
 }
 
 func (n *Node) showRDMA(f *function) {
@@ -96,10 +97,14 @@ func (n *Node) RenameRDMA(name, to string) error {
 	if f == nil {
 		return unix.ENODEV
 	}
-	n.remove(f.path("infiniband", name))
+	n.renameRDMA(f, to)
+	return nil
+}
+
+func (n *Node) renameRDMA(f *function, to string) {
+	n.remove(f.path("infiniband", f.rdma.name))
 	f.rdma.name = to
 	n.showRDMA(f)
-	return nil
 }
 
 func (n *Node) findRDMA(name, namespace string) *function {
@@ -126,6 +131,7 @@ func (n *Node) MoveRDMA(name, from, to string) error {
 	f.rdma.namespace = to
 	if to == "" {
 		n.showRDMA(f)
+		n.nameRDMA(f)
 	}
 	if n.Card.InfiniBand {
 		n.removeOwnLink(f)

@@ -42,43 +42,76 @@ func (n *Node) Reset(vf int, duration time.Duration) {
 	n.locked(func() { n.vfs[vf].resetUntil = time.Now().Add(duration) })
 }
 
-// set applies a request of the given kind. uses holds the settings that the card must support for the request.
+// set applies a request of the given kind. uses says which settings the card must support for the request. If it is
+// nil, that is the kind.
 func (n *Node) set(vf int, kind Setting, uses map[Setting]bool, change func(*Entry)) error {
-	return n.withVF(VFAddr(vf), func(f *function) error {
-		for _, s := range []Setting{QinQ, Priority, MinRate, kind} {
-			if errno := n.Card.Refuses[s]; uses[s] && errno != 0 {
-				return errno
-			}
+	if vf >= len(n.vfs) {
+		return unix.EINVAL
+	}
+	f := n.vfs[vf]
+	for _, s := range []Setting{QinQ, Priority, MinRate, kind} {
+		if errno := n.Card.Refuses[s]; errno != 0 && (uses[s] || uses == nil && s == kind) {
+			return errno
 		}
-		if time.Now().Before(f.resetUntil) {
-			return cmp.Or(n.Card.ResetError, unix.EBUSY)
-		}
-		f.macWasSet = f.macWasSet || kind == MAC
-		before := f.entry
-		change(&f.entry)
-		if kind == MAC {
-			f.lacksFilter = n.Card.ClearDropsFilter && f.entry.MAC == "" && f.link != nil
-		}
-		if f.entry != before && slices.Contains(n.Card.Restarts, kind) {
-			f.busyUntil = time.Now().Add(n.Card.RestartTime)
-		}
-		return nil
-	})
+	}
+	if time.Now().Before(f.resetUntil) {
+		return cmp.Or(n.Card.ResetError, unix.EBUSY)
+	}
+	f.macWasSet = f.macWasSet || kind == MAC
+	before := f.entry
+	change(&f.entry)
+	if kind == MAC {
+		f.lacksFilter = n.Card.ClearDropsFilter && f.entry.MAC == "" && f.link != nil
+	}
+	if f.entry != before && slices.Contains(n.Card.Restarts, kind) {
+		n.restart(f, kind)
+	}
+	return nil
+}
+
+// restart makes a VF busy after a change of a setting.
+func (n *Node) restart(f *function, cause Setting) {
+	duration := n.Card.RestartTime
+	if cause == Trust {
+		duration = max(duration, n.Card.TrustRestartTime)
+	}
+	f.busyUntil = time.Now().Add(max(duration, time.Until(f.busyUntil)))
+	if n.Card.RestartIsReset {
+		f.resetUntil = f.busyUntil
+	}
 }
 
 // SetVLAN sets a VF's port VLAN.
 func (n *Node) SetVLAN(vf, vlan, priority int, qinq bool) error {
-	return n.set(vf, VLAN, map[Setting]bool{VLAN: vlan != 0, Priority: priority != 0, QinQ: qinq},
-		func(e *Entry) {
-			e.VLAN = vlan
-			e.Priority = priority
-			e.QinQ = qinq
-		})
+	return n.withRTNL(func() error { return n.setVLAN(vf, vlan, priority, qinq) })
+}
+
+func (n *Node) setVLAN(vf, vlan, priority int, qinq bool) error {
+	switch defect := n.Card.Defect; {
+	case defect == FailsVLAN && vlan != 0:
+		return unix.EIO
+	case defect == StaysBusy && vlan != 0:
+		return unix.EAGAIN
+	case defect == KeepsVLAN && vlan == 0:
+		return nil
+	}
+	return n.set(vf, VLAN, map[Setting]bool{VLAN: vlan != 0, Priority: priority != 0, QinQ: qinq}, func(e *Entry) {
+		if n.Card.HidesVLANProtocol && e.VLAN == vlan && e.Priority == priority {
+			return
+		}
+		e.VLAN = vlan
+		e.Priority = priority
+		e.QinQ = qinq
+	})
 }
 
 // SetMAC sets a VF's administrative MAC address, or clears it if mac is empty.
 func (n *Node) SetMAC(vf int, mac string) error {
-	return n.set(vf, MAC, map[Setting]bool{MAC: true}, func(e *Entry) {
+	return n.withRTNL(func() error { return n.setMAC(vf, mac) })
+}
+
+func (n *Node) setMAC(vf int, mac string) error {
+	return n.set(vf, MAC, nil, func(e *Entry) {
 		if e.MAC != mac || !n.Card.IgnoresSameMAC {
 			e.MAC = mac
 			e.Pinned = mac != ""
@@ -88,21 +121,32 @@ func (n *Node) SetMAC(vf int, mac string) error {
 
 // SetTrust sets whether a VF is trusted.
 func (n *Node) SetTrust(vf int, on bool) error {
-	return n.set(vf, Trust, map[Setting]bool{Trust: true}, func(e *Entry) { e.Trust = on })
+	return n.withRTNL(func() error { return n.setTrust(vf, on) })
+}
+
+func (n *Node) setTrust(vf int, on bool) error {
+	return n.set(vf, Trust, nil, func(e *Entry) { e.Trust = on })
 }
 
 // SetSpoofCheck sets a VF's spoof check.
 func (n *Node) SetSpoofCheck(vf int, on bool) error {
-	return n.set(vf, SpoofCheck, map[Setting]bool{SpoofCheck: true}, func(e *Entry) { e.SpoofCheck = on })
+	return n.withRTNL(func() error { return n.setSpoofCheck(vf, on) })
+}
+
+func (n *Node) setSpoofCheck(vf int, on bool) error {
+	return n.set(vf, SpoofCheck, nil, func(e *Entry) { e.SpoofCheck = on })
 }
 
 // SetLinkState sets a VF's link state (IFLA_VF_LINK_STATE_AUTO and so on).
 func (n *Node) SetLinkState(vf int, state uint32) error {
-	return n.set(vf, LinkState, map[Setting]bool{LinkState: true}, func(e *Entry) { e.LinkState = state })
+	return n.withRTNL(func() error { return n.setLinkState(vf, state) })
 }
 
-// SetRates sets a VF's transmit rates.
-func (n *Node) SetRates(vf, minRate, maxRate int) error {
+func (n *Node) setLinkState(vf int, state uint32) error {
+	return n.set(vf, LinkState, nil, func(e *Entry) { e.LinkState = state })
+}
+
+func (n *Node) setRates(vf, minRate, maxRate int) error {
 	return n.set(vf, MaxRate, map[Setting]bool{MinRate: minRate != 0, MaxRate: maxRate != 0},
 		func(e *Entry) {
 			e.MinRate = minRate
@@ -110,7 +154,7 @@ func (n *Node) SetRates(vf, minRate, maxRate int) error {
 		})
 }
 
-// PFMessage returns the PF's rtnetlink message with its VF table, as rtnl_fill_vf builds it.
+// PFMessage returns an rtnetlink message with nothing but the PF's VF table.
 func (n *Node) PFMessage() []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -119,14 +163,19 @@ func (n *Node) PFMessage() []byte {
 	if n.Card.InfiniBand {
 		header.Type = unix.ARPHRD_INFINIBAND
 	}
+	return slices.Concat(header.Serialize(), n.vfTable())
+}
+
+// vfTable returns the attributes that rtnl_fill_vf adds to the PF's message.
+func (n *Node) vfTable() []byte {
 	list := nl.NewRtAttr(unix.IFLA_VFINFO_LIST, nil)
 	for _, f := range n.vfs {
-		if !time.Now().Before(f.resetUntil) {
+		if n.Card.ResetKeepsEntry || !time.Now().Before(f.resetUntil) {
 			n.addEntry(list.AddRtAttr(nl.IFLA_VF_INFO, nil), uint32(f.id), f.entry)
 		}
 	}
 	count := nl.NewRtAttr(unix.IFLA_NUM_VF, nl.Uint32Attr(uint32(len(n.vfs))))
-	return slices.Concat(header.Serialize(), count.Serialize(), list.Serialize())
+	return slices.Concat(count.Serialize(), list.Serialize())
 }
 
 func (n *Node) addEntry(info *nl.RtAttr, vf uint32, e Entry) {
@@ -141,7 +190,7 @@ func (n *Node) addEntry(info *nl.RtAttr, vf uint32, e Entry) {
 
 	vlan := (&nl.VfVlan{Vf: vf, Vlan: uint32(e.VLAN), Qos: uint32(e.Priority)}).Serialize()
 	protocol := uint16(unix.ETH_P_8021Q)
-	if e.QinQ {
+	if e.QinQ && !n.Card.HidesVLANProtocol {
 		protocol = unix.ETH_P_8021AD
 	}
 	info.AddRtAttr(nl.IFLA_VF_VLAN, vlan)
