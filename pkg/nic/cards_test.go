@@ -51,10 +51,32 @@ func TestChangeWaitsForReset(t *testing.T) {
 				return nil
 			}
 			up := rtlink.Change{Flags: unix.IFF_UP, Mask: unix.IFF_UP}
-			ready = time.Now().Add(time.Second)
-			require.NoError(t, changeInPlace(apply, up))
-			ready = time.Now().Add(5 * time.Second)
-			require.ErrorIs(t, changeInPlace(apply, up), errno)
+			ready = time.Now().Add(12 * time.Second)
+			require.NoError(t, changeInPlace(apply, nil, up))
+			ready = time.Now().Add(20 * time.Second)
+			require.ErrorIs(t, changeInPlace(apply, nil, up), errno)
+		})
+	}
+}
+
+// From Linux 6.15, iavf_set_mac holds the kernel's lock for 2.5 seconds and fails. The address changes afterwards.
+func TestPendingMACIsRequestedOnce(t *testing.T) {
+	for _, outcome := range []error{nil, ErrMACNotTaken} {
+		synctest.Test(t, func(t *testing.T) {
+			var stalls, mtu int
+			apply := func(ch rtlink.Change) error {
+				if ch.MAC != nil {
+					stalls++
+					time.Sleep(2500 * time.Millisecond)
+					return unix.EAGAIN
+				}
+				mtu = ch.MTU
+				return nil
+			}
+			change := rtlink.Change{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, MTU: 9000}
+			require.Equal(t, outcome, changeInPlace(apply, func(net.HardwareAddr) error { return outcome }, change))
+			require.Equal(t, 1, stalls)
+			require.Equal(t, outcome == nil, mtu == 9000)
 		})
 	}
 }

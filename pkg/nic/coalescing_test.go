@@ -29,7 +29,7 @@ func TestDelayIsRestoredWithAdaptiveCoalescing(t *testing.T) {
 		return nil
 	}
 	for _, recorded := range [][]uint32{{0: 50, 9: 1, 21: 0}, {0: 20, 21: 0}} {
-		require.NoError(t, coalescing.restore(d, recorded))
+		require.NoError(t, coalescing.restore(t.Context(), d, recorded, true))
 		now, err := coalescing.read(d)
 		require.NoError(t, err)
 		require.Equal(t, recorded, now)

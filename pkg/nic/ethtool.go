@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -71,12 +72,12 @@ func words(name string, get, set uint32, count int, settable ...int) setting {
 // channels is the setting for the numbers of queues. The kernel refuses fewer queues than the RSS indirection table
 // refers to, so after a refusal, a table that a pod has set is reset.
 var channels = func() setting {
-	k := words("channels", unix.ETHTOOL_GCHANNELS, unix.ETHTOOL_SCHANNELS, 8, 4, 5, 6, 7)
+	k := words(Channels, unix.ETHTOOL_GCHANNELS, unix.ETHTOOL_SCHANNELS, 8, 4, 5, 6, 7)
 	write := k.write
 	k.write = func(d driver, want, now []uint32) error {
 		err := write(d, want, now)
-		if err == nil {
-			return nil
+		if err == nil || nicdriver.IsTransient(err) {
+			return err
 		}
 		if resetErr := resetTable(d); resetErr != nil {
 			return err
@@ -94,7 +95,7 @@ var coalescing = func() setting {
 	for i := range all {
 		all[i] = i
 	}
-	k := words("coalescing", unix.ETHTOOL_GCOALESCE, unix.ETHTOOL_SCOALESCE, len(all), all...)
+	k := words(Coalescing, unix.ETHTOOL_GCOALESCE, unix.ETHTOOL_SCOALESCE, len(all), all...)
 	withPresentDelays := func(want, now []uint32, rx, tx bool) []uint32 {
 		if rx && want[adaptiveRx] != 0 {
 			copy(want[0:4], now[0:4])
@@ -125,7 +126,7 @@ var coalescing = func() setting {
 // flowControl is the setting for pause frames. With autonegotiation, some drivers report the negotiated values, so
 // those are not restored.
 var flowControl = func() setting {
-	k := words("flow control", unix.ETHTOOL_GPAUSEPARAM, unix.ETHTOOL_SPAUSEPARAM, 3, 0, 1, 2)
+	k := words(pauseFrames, unix.ETHTOOL_GPAUSEPARAM, unix.ETHTOOL_SPAUSEPARAM, 3, 0, 1, 2)
 	k.live = func(want, now []uint32) []uint32 {
 		if want[0] != 0 {
 			copy(want[1:], now[1:])
@@ -218,7 +219,7 @@ const (
 // features is the setting for offloads. For each block of 32 features, it holds a mask of those that can be changed and
 // a mask of those that are requested, whether or not they are active.
 var features = setting{
-	name: "features",
+	name: Features,
 	read: func(d driver) ([]uint32, error) {
 		const block = 16
 		r := newRequest(unix.ETHTOOL_GFEATURES, featureHead+block*featureBlocks)

@@ -27,7 +27,19 @@ const (
 // hashing is the setting for receive side scaling (RSS). Its numbers are the hash function, the input transformation,
 // the key size, the table size, the bytes of the key, and the indirection table.
 var hashing = setting{
-	name: "receive hashing", read: readHashing, write: writeHashing,
+	name: ReceiveHashing, read: readHashing, write: writeHashing,
+	// bnxt_get_rxfh succeeds on a closed interface, and leaves the key and the table zero.
+	blank: func(numbers []uint32) bool {
+		h, ok := parseHash(numbers)
+		return ok && len(h.key) > 0 && slices.Max(numbers[hashingHead:]) == 0
+	},
+	// Before Linux 6.9, bnxt_init_vnics draws a new key at each open.
+	unjudged: func(want, now []uint32) []uint32 {
+		w, _ := parseHash(want)
+		n, _ := parseHash(now)
+		copy(w.key, n.key)
+		return want
+	},
 }
 
 func readHashing(d driver) ([]uint32, error) {
@@ -101,7 +113,11 @@ func writeHashing(d driver, want, now []uint32) error {
 	for i, b := range key {
 		r[rxfhTable+4*len(table)+i] = byte(b)
 	}
-	return d(r)
+	err := d(r)
+	if errors.Is(err, unix.EOPNOTSUPP) && len(key) > 0 { // The table may still be writable.
+		return writeHashing(d, slices.Concat(want[:hashingHead], n.key, w.table), now)
+	}
+	return err
 }
 
 // hash is the decoded form of the [hashing] setting.
@@ -147,7 +163,7 @@ const noFields = 0xffffffff
 
 // hashFields is the setting that selects the header fields to hash. It has two numbers for each flow type.
 var hashFields = setting{
-	name: "hashed fields",
+	name: hashedFields,
 	read: func(d driver) ([]uint32, error) {
 		numbers := make([]uint32, 0, 2*hashedFlows)
 		some := false

@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 )
 
 const (
@@ -202,6 +203,7 @@ func (p *Place) MoveToHost(from *Place, link netlink.Link, id Identity, want Sta
 	}
 	move.To = p.NS
 	move.Mask |= unix.IFF_UP // the kernel sets a link down when it moves
+	sent := time.Now()
 	err = from.Change(attrs.Index, move)
 	if errors.Is(err, unix.EEXIST) {
 		if _, altErr := from.RemoveTakenAltNames(p, renamed); altErr != nil {
@@ -218,7 +220,11 @@ func (p *Place) MoveToHost(from *Place, link netlink.Link, id Identity, want Sta
 			}
 		}
 	}
+	isMACPending := move.MAC != nil && errors.Is(err, unix.EAGAIN) && nicdriver.IsPending(err, sent)
 	onHost, err := p.Find(id, nil)
+	if onHost != nil && isMACPending && p.AwaitMAC(onHost.Attrs().Index, move.MAC) == nil {
+		onHost, err = p.Find(id, nil)
+	}
 	if err == nil && onHost == nil {
 		err = fmt.Errorf("link %q is not on the host after its move from %s", attrs.Name, from.NS.Path)
 	}

@@ -16,7 +16,7 @@ import (
 
 // pollingAttributes are the settings for busy polling, which only sysfs has. A link keeps them when it moves. [Settings]
 // holds each under its name, as its low and high 32 bits.
-var pollingAttributes = []string{"gro_flush_timeout", "napi_defer_hard_irqs"}
+var pollingAttributes = []string{GROFlushTimeout, NAPIDeferHardIRQs}
 
 // linkDir returns the link's directory, after it has checked that sysfs does not show another link under that name.
 func (p *Place) linkDir(link netlink.Link) (string, error) {

@@ -7,7 +7,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -97,16 +99,28 @@ func (p *Place) nameFor(link netlink.Link, want string) (string, error) {
 	return TempNamePattern, nil
 }
 
+// ErrMACNotTaken means that a NIC has neither refused nor taken a MAC address, which is how iavf shows a PF's refusal.
+var ErrMACNotTaken = errors.New("the card has not taken the MAC address")
+
 // ChangeInPlace applies a change that some kernels and drivers refuse while the link is up. After a refusal, it sets
-// the link down and tries again. It also waits a few seconds for a NIC that is busy with a reset.
+// the link down and tries again. It also waits for a NIC that is busy with a reset.
 func (p *Place) ChangeInPlace(index int, ch rtlink.Change) error {
-	return changeInPlace(func(ch rtlink.Change) error { return p.Change(index, ch) }, ch)
+	apply := func(ch rtlink.Change) error { return p.Change(index, ch) }
+	return changeInPlace(apply, func(mac net.HardwareAddr) error { return p.AwaitMAC(index, mac) }, ch)
 }
 
-func changeInPlace(apply func(rtlink.Change) error, ch rtlink.Change) error {
+func changeInPlace(apply func(rtlink.Change) error, awaitMAC func(net.HardwareAddr) error, ch rtlink.Change) error {
 	down := false
 	return nicdriver.Retry(context.Background(), func() error {
+		sent := time.Now()
 		err := apply(ch)
+		if ch.MAC != nil && errors.Is(err, unix.EAGAIN) && nicdriver.IsPending(err, sent) {
+			if err := awaitMAC(ch.MAC); err != nil {
+				return err
+			}
+			ch.MAC = nil
+			err = apply(ch) // The kernel has skipped the rest of the request.
+		}
 		if down || !errors.Is(err, unix.EBUSY) || apply(rtlink.Change{Mask: unix.IFF_UP}) != nil {
 			return err
 		}
@@ -114,6 +128,21 @@ func changeInPlace(apply func(rtlink.Change) error, ch rtlink.Change) error {
 		ch.Mask |= unix.IFF_UP
 		return apply(ch)
 	})
+}
+
+// AwaitMAC waits until a link has the address of a request that is still pending (see [nicdriver.IsPending]).
+func (p *Place) AwaitMAC(index int, mac net.HardwareAddr) error {
+	err := nicdriver.Retry(context.Background(), func() error {
+		link, err := p.RequireIndex(index)
+		if err == nil && !slices.Equal(link.Attrs().HardwareAddr, mac) {
+			return unix.EAGAIN
+		}
+		return err
+	})
+	if nicdriver.IsTransient(err) {
+		return ErrMACNotTaken
+	}
+	return err
 }
 
 // applyAll applies a change with one request. If the kernel refuses that, applyAll applies each part separately.
@@ -124,10 +153,15 @@ func (p *Place) applyAll(link netlink.Link, ch rtlink.Change) []error {
 	index := link.Attrs().Index
 	// ChangeInPlace may set the link down, so the flags must say whether the link is up afterwards.
 	ch.Flags |= link.Attrs().RawFlags & unix.IFF_UP &^ ch.Mask
-	if p.ChangeInPlace(index, ch) == nil {
+	err := p.ChangeInPlace(index, ch)
+	if err == nil {
 		return nil
 	}
 	var errs []error
+	if errors.Is(err, ErrMACNotTaken) { // Another request would stall the node again.
+		errs = append(errs, fmt.Errorf("set MAC %s: %w", ch.MAC, err))
+		ch.MAC = nil
+	}
 	for _, part := range []struct {
 		what string
 		rtlink.Change

@@ -4,14 +4,18 @@
 package nic
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 )
 
 // Settings holds a NIC's ethtool(8) and busy polling settings as raw numbers, keyed by the setting's name. A missing
@@ -41,9 +45,9 @@ func (s Settings) Validate() error {
 	return nil
 }
 
-// Settings reads a link's settings. It omits a setting that the driver does not support, and it logs and omits one that
-// cannot be read. Unreadable flow rules are an error, because a pod's rules could then not be distinguished from the
-// host's rules.
+// Settings reads a link's settings, and waits for a card that is in a reset. It omits a setting that the driver does not
+// support or leaves empty, and it logs and omits one that cannot be read. Unreadable flow rules are an error, because a
+// pod's rules could then not be distinguished from the host's rules.
 func (p *Place) Settings(link netlink.Link) (Settings, error) {
 	all, err := read(p.driverOf(link), link.Attrs().Name, p.log)
 	if err != nil {
@@ -57,10 +61,18 @@ func (p *Place) Settings(link netlink.Link) (Settings, error) {
 }
 
 func read(d driver, name string, log *slog.Logger) (Settings, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), nicdriver.Timeout)
+	defer cancel()
 	all := Settings{}
 	for _, k := range settings {
-		numbers, err := k.read(d)
+		var numbers []uint32
+		var err error
+		_ = nicdriver.Retry(ctx, func() error { // Retry would add the end of the context to the card's answer.
+			numbers, err = k.read(d)
+			return err
+		})
 		switch {
+		case err == nil && k.isBlank(numbers):
 		case err == nil && len(numbers) <= maxNumbers:
 			all[k.name] = numbers
 		case isUnsupported(err) && k.essential:
@@ -89,17 +101,23 @@ func (p *Place) checkSameLink(link netlink.Link) error {
 	return err
 }
 
-// RestoreSettings restores the settings of a link that is back on the host. It continues after a failure, and it
-// verifies each change by reading the setting again. It is idempotent.
+// RestoreSettings writes those of the settings that differ, to a link that is back on the host. It continues after a
+// failure, and it verifies each change by reading the setting again. It waits for a card that does not answer, for
+// [nicdriver.Timeout] in all. It is idempotent.
+//
+// Some cards report their tuning only while the link is up, so restore that part last (see [Settings.SplitTuning]).
 func (p *Place) RestoreSettings(link netlink.Link, want Settings) error {
 	if err := p.checkSameLink(link); err != nil {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(context.Background(), nicdriver.Timeout)
+	defer cancel()
 	driver := p.driverOf(link)
+	isUp := link.Attrs().RawFlags&unix.IFF_UP != 0
 	errs := []error{p.writePolling(link, want)}
 	for _, k := range settings {
 		if want, known := want[k.name]; known {
-			if err := k.restore(driver, want); err != nil {
+			if err := k.restore(ctx, driver, want, isUp); err != nil {
 				errs = append(errs, fmt.Errorf("restore the %s of link %q: %w", k.name, link.Attrs().Name, err))
 			}
 		}
@@ -132,10 +150,43 @@ type setting struct {
 	// live, if not nil, copies values from the parameter now into want if they change by themselves or cannot be
 	// changed.
 	live func(want, now []uint32) []uint32
+	// blank, if not nil, recognizes the answer of a driver that succeeds but fills in nothing.
+	blank func(numbers []uint32) bool
+	// unjudged, if not nil, is like live for values that are worth a write, but whose difference proves nothing.
+	unjudged func(want, now []uint32) []uint32
 }
 
-func (k setting) restore(d driver, recorded []uint32) error {
-	now, err := k.read(d)
+func (k setting) isBlank(numbers []uint32) bool { return k.blank != nil && k.blank(numbers) }
+
+// errBlank is transient, because a card that has just been opened or reset fills the setting in a little later.
+var errBlank = fmt.Errorf("the card reports no value: %w", unix.EAGAIN)
+
+// restore gives the setting its recorded value. It sends no write again that may still take effect.
+func (k setting) restore(ctx context.Context, d driver, recorded []uint32, isUp bool) (err error) {
+	if k.isBlank(recorded) { // Releases up to 0.13.0 have recorded such answers.
+		return nil
+	}
+	var pending error
+	_ = nicdriver.Retry(ctx, func() error { // Retry would add the end of the context to the card's answer.
+		sent := time.Now()
+		err = k.restoreOnce(d, recorded, pending)
+		if errors.Is(err, errBlank) && !isUp {
+			err = nil // The card cannot answer before someone opens it.
+		}
+		if _, wasWritten := errors.AsType[*differentError](err); wasWritten && pending == nil &&
+			nicdriver.IsPending(err, sent) {
+			pending = errStillChanging
+		}
+		return err
+	})
+	return err
+}
+
+var errStillChanging = fmt.Errorf("the card has not finished the change: %w", unix.EAGAIN)
+
+// restoreOnce writes the setting if it differs. If pending is not nil, it stands for the result of the write.
+func (k setting) restoreOnce(d driver, recorded []uint32, pending error) error {
+	now, err := k.answer(d)
 	if isUnsupported(err) {
 		if k.essential && len(recorded) > 0 {
 			return fmt.Errorf("the driver no longer supports them, but the host had %s: %w", shorten(recorded), err)
@@ -149,19 +200,32 @@ func (k setting) restore(d driver, recorded []uint32) error {
 	if slices.Equal(want, now) {
 		return nil
 	}
-	setErr := k.write(d, want, now)
-	now, err = k.read(d)
-	if err != nil {
+	setErr := pending
+	if pending == nil {
+		setErr = k.write(d, want, now)
+	}
+	if after, err := k.answer(d); err == nil {
+		now = after
+	} else if !nicdriver.IsTransient(setErr) {
 		return err
 	}
-	want = k.wantedNow(recorded, now)
-	if slices.Equal(want, now) {
+	mismatch, differs := k.compare(recorded, now)
+	switch {
+	case !differs && !nicdriver.IsTransient(setErr), slices.Equal(k.wantedNow(recorded, now), now):
 		return nil
-	}
-	if errors.Is(setErr, unix.EOPNOTSUPP) && !k.essential || errors.Is(setErr, errDriverManaged) {
+	case errors.Is(setErr, unix.EOPNOTSUPP) && !k.essential, errors.Is(setErr, errDriverManaged):
 		return nil // the setting is read-only, so no pod has changed it
 	}
-	return errors.Join(setErr, &differentError{want, now})
+	return errors.Join(setErr, &differentError{mismatch.Want, now})
+}
+
+// answer reads the setting, and takes a blank answer for an error.
+func (k setting) answer(d driver) ([]uint32, error) {
+	now, err := k.read(d)
+	if err == nil && k.isBlank(now) {
+		return nil, errBlank
+	}
+	return now, err
 }
 
 func (k setting) wantedNow(recorded, now []uint32) []uint32 {
@@ -193,11 +257,11 @@ var settings = []setting{
 	flowRules,
 	words("private flags", unix.ETHTOOL_GPFLAGS, unix.ETHTOOL_SPFLAGS, 1, 0),
 	channels,
-	words("ring sizes", unix.ETHTOOL_GRINGPARAM, unix.ETHTOOL_SRINGPARAM, 8, 4, 5, 6, 7),
+	words(RingSizes, unix.ETHTOOL_GRINGPARAM, unix.ETHTOOL_SRINGPARAM, 8, 4, 5, 6, 7),
 	coalescing,
 	hashing,
 	hashFields,
 	features,
 	flowControl,
-	words("message level", unix.ETHTOOL_GMSGLVL, unix.ETHTOOL_SMSGLVL, 1, 0),
+	words(messageLevel, unix.ETHTOOL_GMSGLVL, unix.ETHTOOL_SMSGLVL, 1, 0),
 }

@@ -5,6 +5,7 @@ package nic
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"log/slog"
 	"maps"
@@ -198,7 +199,7 @@ func (c *card) read(t *testing.T) Settings {
 func (c *card) restore(want Settings) (errs []string) {
 	for _, k := range settings {
 		if want, known := want[k.name]; known {
-			if err := k.restore(c.ask, want); err != nil {
+			if err := k.restore(context.Background(), c.ask, want, true); err != nil {
 				errs = append(errs, k.name+": "+err.Error())
 			}
 		}
@@ -285,9 +286,9 @@ func TestSettingsThatCannotBeRestored(t *testing.T) {
 		change func(*card)
 		errs   []string
 	}{
-		"rule is busy": {
-			func(c *card) { c.rules[9] = true; c.refuse[unix.ETHTOOL_SRXCLSRLDEL] = unix.EBUSY },
-			[]string{"flow rules: delete rule 9, which a pod left behind: device or resource busy\nit is [3 9] instead of [3]"},
+		"rule stays": {
+			func(c *card) { c.rules[9] = true; c.refuse[unix.ETHTOOL_SRXCLSRLDEL] = unix.EIO },
+			[]string{"flow rules: delete rule 9, which a pod left behind: input/output error\nit is [3 9] instead of [3]"},
 		},
 		"rule that cannot be deleted": {
 			func(c *card) { c.rules[9] = true; c.refuse[unix.ETHTOOL_SRXCLSRLDEL] = unix.EOPNOTSUPP },
@@ -358,9 +359,9 @@ func TestSettingsThatCannotBeRead(t *testing.T) {
 	require.Contains(t, s, "coalescing")
 	require.Contains(t, log.String(), `setting="ring sizes"`)
 
-	c.refuse[unix.ETHTOOL_GRXCLSRLCNT] = unix.EBUSY
+	c.refuse[unix.ETHTOOL_GRXCLSRLCNT] = unix.EIO
 	_, err = read(c.ask, "c0", logger)
-	require.EqualError(t, err, `read the flow rules of link "c0": device or resource busy`)
+	require.EqualError(t, err, `read the flow rules of link "c0": input/output error`)
 	c = newCard()
 	for i := range uint32(maxNumbers + 1) {
 		c.rules[i] = true

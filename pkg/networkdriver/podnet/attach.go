@@ -331,12 +331,18 @@ func (m *Mover) moveIn(
 // linkChanger changes the links of one network namespace.
 type linkChanger interface {
 	ChangeInPlace(index int, change rtlink.Change) error
+	AwaitMAC(index int, mac net.HardwareAddr) error
 }
 
 // retryAfterMove repeats a change that the NIC's driver refused after the link had moved. If a retry cannot help, it
 // returns the refusal.
 func retryAfterMove(pod linkChanger, index int, change rtlink.Change, refusal error) error {
 	switch {
+	case change.MAC != nil && errors.Is(refusal, unix.EAGAIN): // iavf_set_mac has given up only its wait.
+		if err := pod.AwaitMAC(index, change.MAC); err != nil {
+			return err
+		}
+		change.MAC = nil
 	case nicdriver.IsTransient(refusal):
 		// The driver is still recovering from a reset, as iavf is after a change of VLAN.
 	case change.MAC != nil && nicdriver.MayNeedVFReset(refusal):

@@ -83,7 +83,7 @@ func blameParameters(err error, config types.DeviceConfig) error {
 
 // refusesMAC reports whether the kernel's error can be the refusal of a MAC address.
 func refusesMAC(err error) bool {
-	return isAny(err, unix.EADDRINUSE, unix.EADDRNOTAVAIL, unix.EOPNOTSUPP, unix.EPERM, unix.EACCES)
+	return isAny(err, unix.EADDRINUSE, unix.EADDRNOTAVAIL, unix.EOPNOTSUPP, unix.EPERM, unix.EACCES, nic.ErrMACNotTaken)
 }
 
 func isAny(err error, errnos ...error) bool {

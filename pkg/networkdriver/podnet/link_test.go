@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -87,6 +88,22 @@ func (v *staleVF) ChangeInPlace(_ int, change rtlink.Change) error {
 	v.wasReset = v.wasReset || v.up && !up
 	v.up = up
 	return nil
+}
+
+func (v *staleVF) AwaitMAC(_ int, mac net.HardwareAddr) error {
+	if !slices.Equal(v.mac, mac) {
+		return nic.ErrMACNotTaken
+	}
+	return nil
+}
+
+// The VF would refuse a second request for the address.
+func TestPendingMACIsNotRequestedAgain(t *testing.T) {
+	change := rtlink.Change{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, Flags: unix.IFF_UP, Mask: unix.IFF_UP}
+	vf := &staleVF{mac: change.MAC}
+	require.NoError(t, retryAfterMove(vf, 1, change, unix.EAGAIN))
+	require.True(t, vf.up)
+	require.True(t, refusesMAC(retryAfterMove(&staleVF{}, 1, change, unix.EAGAIN)))
 }
 
 func TestMACAfterResetOfPF(t *testing.T) {

@@ -59,6 +59,9 @@ type DeviceConfig struct {
 	// KeepsMAC is true if the pod has no right to another MAC address than the one that it starts with. It is set only
 	// for the snapshot of a VF. No parameter sets this field, and it is not stored.
 	KeepsMAC bool `json:"-"`
+	// KeepsSettings is true if neither the pod nor a driver rebind can have changed the interface's ethtool settings.
+	// It is set only for the release. No parameter sets this field, and it is not stored.
+	KeepsSettings bool `json:"-"`
 	// Silent is true if the pod itself must send nothing on the interface, because the interface's guest still runs in
 	// another pod. No parameter sets this field, and it is not stored.
 	Silent bool `json:"-"`

@@ -14,12 +14,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
-// A request gets maxAttempts attempts, with a delay that starts at firstDelay and doubles. The delays add up to about
-// 2.5 s. An attempt itself can block for just as long (iavf_set_mac), so retryTimeout also limits the total time.
+// Timeout is how long a request waits for a busy NIC. The longest known reset is that of an X710's VF after a change of
+// trust, which takes about 10 seconds (iavf_reset_task).
+const Timeout = 15 * time.Second
+
 const (
-	maxAttempts  = 8
-	firstDelay   = 20 * time.Millisecond
-	retryTimeout = 4 * time.Second
+	// The delay between two attempts doubles from firstDelay to maxDelay.
+	firstDelay, maxDelay = 20 * time.Millisecond, 320 * time.Millisecond
+	// slowAnswer is far longer than a driver needs to say that it is busy.
+	slowAnswer = time.Second
 )
 
 // IsTransient reports whether the error means that the NIC is busy, usually with a reset.
@@ -32,14 +35,21 @@ func MayNeedVFReset(err error) bool {
 	return errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.EPERM)
 }
 
-// Retry repeats a request to a NIC driver while its error is transient, for a few seconds at most. It returns the last
+// IsPending reports whether a request that was sent at the given time may still take effect although it has failed.
+// iavf waits seconds for its PF while it holds the kernel's lock for all interfaces, and then gives up only the wait
+// (iavf_set_mac, iavf_wait_for_reset). Another attempt would stall the node again, so the caller watches the NIC instead.
+func IsPending(err error, sent time.Time) bool {
+	return IsTransient(err) && time.Since(sent) >= slowAnswer
+}
+
+// Retry repeats a request to a NIC driver while its error is transient, for [Timeout] at most. It returns the last
 // error.
 func Retry(ctx context.Context, request func() error) error {
-	delay := concurrency.NewBackoff(firstDelay, firstDelay<<maxAttempts)
+	delay := concurrency.NewBackoff(firstDelay, maxDelay)
 	start := time.Now()
-	for attempt := 1; ; attempt++ {
+	for {
 		err := request()
-		if !IsTransient(err) || attempt == maxAttempts || time.Since(start) >= retryTimeout {
+		if !IsTransient(err) || time.Since(start) >= Timeout {
 			return err
 		}
 		if waitErr := delay.Wait(ctx); waitErr != nil {
@@ -63,6 +73,14 @@ func MirrorsVFAddress(pfDriver string) bool {
 	}
 	return false
 }
+
+// IgnoresSameVFAddress reports whether a PF driver ignores a request to set the MAC address that its VF table shows,
+// even if that is only a copy (ice_set_vf_mac).
+func IgnoresSameVFAddress(pfDriver string) bool { return pfDriver == "ice" }
+
+// HidesVLANProtocol reports whether a PF driver shows every VLAN as 802.1Q (bnxt_get_vf_config). It also ignores a
+// request that changes only the protocol (bnxt_set_vf_vlan).
+func HidesVLANProtocol(pfDriver string) bool { return pfDriver == "bnxt_en" }
 
 // These are prefixes of the value in a PCI device's sysfs file "class".
 const (
