@@ -20,8 +20,7 @@ func (c *Conn) SomeRules(family, limit int, wanted func(protocol uint8, priority
 		rules = nil
 		req := nl.NewNetlinkRequest(unix.RTM_GETRULE, unix.NLM_F_DUMP)
 		req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(family)}})
-		c.prepare(req)
-		return req.ExecuteIter(unix.NETLINK_ROUTE, unix.RTM_NEWRULE, func(msg []byte) bool {
+		return c.iterate(req, unix.RTM_NEWRULE, func(msg []byte) bool {
 			protocol := uint8(0)
 			priority := 0
 			for kind, value := range Walk(msg[unix.SizeofRtMsg:]) {
