@@ -19,6 +19,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 	"sigs.k8s.io/yaml"
@@ -109,27 +110,40 @@ func TestChooseClasses(t *testing.T) {
 
 func TestPodThatDoesNotStart(t *testing.T) {
 	for name, test := range map[string]struct {
-		events  []string
-		refusal error
-		limit   time.Duration
-		want    string
+		events []string
+		// recurs is true if the events go on. startsAfter is 0 for a pod that never starts.
+		recurs, dhcp bool
+		startsAfter  time.Duration
+		refusal      error
+		limit        time.Duration
+		want         string
 	}{
-		"device taken":   {events: []string{failedScheduling}, limit: time.Minute, want: "2 passed, 0 failed, 1 skipped"},
-		"network full":   {events: []string{waitsForAddress, "Later"}, limit: time.Minute, want: "Skipped: WaitsForAddress"},
-		"agent refuses":  {events: []string{"MTU"}, limit: time.Minute, want: "node3 eth0: the probe pod did not start: MTU"},
-		"node hangs":     {events: []string{failedScheduling, "Scheduled"}, limit: time.Hour, want: "did not start in time"},
-		"interrupted":    {limit: time.Second, want: "deadline exceeded"},
-		"over its quota": {refusal: errors.New("quota"), limit: time.Second, want: "for node3 eth0: quota"},
+		"device taken":     {events: []string{failedScheduling}, limit: time.Minute, want: "2 passed, 0 failed, 1 skipped"},
+		"network full":     {events: []string{waitsForAddress, "Later"}, limit: time.Minute, want: "Skipped: WaitsForAddress"},
+		"agent refuses":    {events: []string{"MTU"}, recurs: true, limit: 3 * time.Minute, want: "node3 eth0: the probe pod did not start: MTU"},
+		"one warning":      {events: []string{"Failed"}, startsAfter: 5 * time.Minute, limit: time.Hour, want: "3 passed"},
+		"brief warnings":   {events: []string{"Failed"}, recurs: true, startsAfter: 100 * time.Second, limit: time.Hour, want: "3 passed"},
+		"late lease":       {events: []string{waitsForAddress}, dhcp: true, startsAfter: 100 * time.Second, limit: time.Hour, want: "3 passed"},
+		"warning and hang": {events: []string{"Failed"}, limit: time.Hour, want: "did not start: Failed"},
+		"node hangs":       {events: []string{failedScheduling, "Scheduled"}, limit: time.Hour, want: "did not start in time"},
+		"interrupted":      {limit: time.Second, want: "deadline exceeded"},
+		"over its quota":   {refusal: errors.New("quota"), limit: time.Second, want: "for node3 eth0: quota"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const stuck = "run-2"
+				began := metav1.Now()
 				client := fake.NewSimpleClientset(&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "app"}})
 				client.PrependReactor("list", "events", func(clienttesting.Action) (bool, runtime.Object, error) {
 					list := &corev1.EventList{}
+					last := began
+					if test.recurs {
+						last = metav1.Now()
+					}
 					for _, reason := range test.events {
 						list.Items = append(list.Items, corev1.Event{
 							InvolvedObject: corev1.ObjectReference{Name: stuck}, Type: "Warning", Reason: reason, Message: reason,
+							FirstTimestamp: began, LastTimestamp: last,
 						})
 					}
 					return true, list, nil
@@ -147,9 +161,20 @@ func TestPodThatDoesNotStart(t *testing.T) {
 					}
 					return false, nil, nil
 				})
+				if test.startsAfter > 0 {
+					start := time.AfterFunc(test.startsAfter, func() {
+						_, err := client.CoreV1().Pods("ns").Patch(t.Context(), stuck, types.MergePatchType,
+							[]byte(`{"status": {"phase": "Running"}}`), metav1.PatchOptions{})
+						assert.NoError(t, err)
+					})
+					defer start.Stop()
+				}
 				ctx, cancel := context.WithTimeout(t.Context(), test.limit)
 				defer cancel()
 				f := newFabric(3, 1)
+				if test.dhcp {
+					f.ports[0].segment.DHCP = &v2alpha1.NetworkDHCP{}
+				}
 				o := Options{Namespace: "ns", Timeout: 10 * time.Minute, Progress: io.Discard}
 				var out strings.Builder
 				if report, err := (&pods{cluster: &cluster{kube: client, Options: o}, run: "run"}).test(ctx, f.ports, f); err != nil {

@@ -49,6 +49,8 @@ type port struct {
 	segment *v2alpha1.CiliumNetworkDriverNetworkSpec
 	// candidates are the port's free and healthy devices.
 	candidates []inventory.Device
+	// isDownOnHost is true if the port has no candidate, and a free device of it lacks a carrier.
+	isDownOnHost bool
 	// device is the candidate to probe, and class is a DeviceClass that selects it.
 	device inventory.Device
 	class  *deviceClass
@@ -122,7 +124,7 @@ func Run(ctx context.Context, config *rest.Config, o Options) (report *Report, e
 	if err != nil {
 		return nil, err
 	}
-	ports, err := c.findPorts(ctx, network)
+	ports, err := awaitHealthyPorts(ctx, func() ([]*port, error) { return c.findPorts(ctx, network) }, o.Progress)
 	if err != nil {
 		return nil, err
 	}

@@ -9,9 +9,12 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -26,6 +29,8 @@ type jack struct {
 	segment, mtu           int
 	noIPv6, noEcho, noExec bool
 	blocks                 *jack
+	// carrierAfter and forwardsAfter count from the fabric's first probe.
+	carrierAfter, forwardsAfter time.Duration
 }
 
 // fabric models a dual-stack network with MTU 9000. In each rail, jack 0 is the gateway and jack N is node N.
@@ -34,6 +39,9 @@ type fabric struct {
 	rails  [][]*jack
 	jacks  map[netip.Addr]*jack
 	probes atomic.Int64
+	// began and took describe the last call of test, in virtual time.
+	began time.Time
+	took  time.Duration
 }
 
 func newFabric(nodes, rails int) *fabric {
@@ -65,6 +73,8 @@ func newFabric(nodes, rails int) *fabric {
 func (f *fabric) probe(_ context.Context, p *port, request probe.Request) (probe.Response, error) {
 	response := probe.Response{Link: p.link}
 	from := f.jacks[p.link.Address(false)]
+	now := time.Since(f.began)
+	response.Link.NoCarrier = now < from.carrierAfter
 	for _, t := range request.Targets {
 		f.probes.Add(1)
 		to := f.jacks[t.Address]
@@ -72,19 +82,28 @@ func (f *fabric) probe(_ context.Context, p *port, request probe.Request) (probe
 			return response, errors.New("refused")
 		}
 		r := probe.Result{Resolved: from.segment == to.segment && from.blocks != to && to.blocks != from &&
-			!(t.Address.Is6() && (from.noIPv6 || to.noIPv6))}
+			!(t.Address.Is6() && (from.noIPv6 || to.noIPv6)) &&
+			now >= max(from.carrierAfter, from.forwardsAfter, to.carrierAfter, to.forwardsAfter)}
 		if r.Resolved && !to.noEcho {
 			r.Largest = min(from.mtu, to.mtu, t.MTU)
 		}
 		response.Results = append(response.Results, r)
 	}
+	if slices.Contains(response.Results, probe.Result{}) {
+		time.Sleep(request.Wait)
+	}
 	return response, nil
 }
 
-func (f *fabric) test(t *testing.T) *Report {
-	groups, err := measure(t.Context(), f, f.ports, io.Discard)
-	require.NoError(t, err)
-	return diagnose("fabric", f.ports, groups)
+func (f *fabric) test(t *testing.T) (report *Report) {
+	synctest.Test(t, func(t *testing.T) {
+		f.began = time.Now()
+		groups, err := measure(t.Context(), f, f.ports, io.Discard)
+		require.NoError(t, err)
+		f.took = time.Since(f.began)
+		report = diagnose("fabric", f.ports, groups)
+	})
+	return report
 }
 
 func TestDiagnosis(t *testing.T) {
@@ -182,7 +201,9 @@ func TestProbesGrowLinearly(t *testing.T) {
 			j.segment = -1 - i
 		}
 		require.Equal(t, 2, broken.test(t).Count(Passed))
-		require.LessOrEqual(t, int(broken.probes.Load()), 2*7*nodes)
+		repeats := int(forwardingWait/replyWait) + 1
+		require.LessOrEqual(t, int(broken.probes.Load()), 2*(7+3*repeats)*nodes)
+		require.Less(t, broken.took, 7*time.Minute, "the default timeout must leave time to start the pods")
 	}
 }
 

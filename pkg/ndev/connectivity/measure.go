@@ -33,7 +33,8 @@ type check struct {
 	from, to *port
 	probe.Target
 	probe.Result
-	done bool
+	// sent is when the probe with that result began, or zero before the first.
+	sent time.Time
 }
 
 func (c *check) passesFullMTU() bool { return c.Largest >= c.MTU }
@@ -49,35 +50,70 @@ type group struct {
 }
 
 // measure probes in two rounds, with a constant number of probes per port. The first round covers the gateways and a
-// ring of the ports. Failed ports cut that ring, so in the second round, the pieces probe the best piece.
+// ring of the ports, and is repeated while a switch port may still be starting. Failed ports cut that ring, so in the
+// second round, the pieces probe the best piece.
 func measure(ctx context.Context, prober prober, ports []*port, progress io.Writer) ([]*group, error) {
-	if err := send(ctx, prober, usable(ports), nil); err != nil {
+	m := measurement{prober: prober, ports: ports, progress: progress}
+	if err := m.awaitCarriers(ctx); err != nil {
 		return nil, err
 	}
-	groups := append(groupsOf(usable(ports), false), groupsOf(usable(ports), true)...)
-	for _, plan := range []func(*group){(*group).planRing, (*group).planRetries} {
-		pending := map[*port][]*check{}
-		count := 0
-		for _, g := range groups {
-			plan(g)
-			for _, c := range filter(g.checks, func(c *check) bool { return !c.done }) {
-				pending[c.from] = append(pending[c.from], c)
-				count++
-			}
-		}
-		if count == 0 {
-			break
-		}
-		fmt.Fprintf(progress, "Probing %d paths\n", count)
-		senders := filter(ports, func(p *port) bool { return pending[p] != nil })
-		if err := send(ctx, prober, senders, pending); err != nil {
-			return nil, err
-		}
-		for _, g := range groups {
-			g.keep(usable(g.ports))
-		}
+	forwarding := time.Now().Add(forwardingWait)
+	m.groups = append(groupsOf(usable(ports), false), groupsOf(usable(ports), true)...)
+	if err := m.runRound(ctx, (*group).planRing); err != nil {
+		return nil, err
 	}
-	return groups, nil
+	if err := m.repeatEarlyFailures(ctx, forwarding); err != nil {
+		return nil, err
+	}
+	if err := m.runRound(ctx, (*group).planRetries); err != nil {
+		return nil, err
+	}
+	return m.groups, nil
+}
+
+// measurement is the state of one call of [measure].
+type measurement struct {
+	prober   prober
+	ports    []*port
+	groups   []*group
+	progress io.Writer
+}
+
+// runRound plans further checks in each group, and runs them.
+func (m *measurement) runRound(ctx context.Context, plan func(*group)) error {
+	for _, g := range m.groups {
+		plan(g)
+	}
+	checks := m.checks(func(c *check) bool { return c.sent.IsZero() })
+	if len(checks) == 0 {
+		return nil
+	}
+	fmt.Fprintf(m.progress, "Probing %d paths\n", len(checks))
+	return m.run(ctx, checks)
+}
+
+// checks returns the matching checks of all groups.
+func (m *measurement) checks(matches func(*check) bool) (checks []*check) {
+	for _, g := range m.groups {
+		checks = append(checks, filter(g.checks, matches)...)
+	}
+	return checks
+}
+
+// run runs the checks, and takes the ports whose pods have failed out of their groups.
+func (m *measurement) run(ctx context.Context, checks []*check) error {
+	bySender := map[*port][]*check{}
+	for _, c := range checks {
+		bySender[c.from] = append(bySender[c.from], c)
+	}
+	senders := filter(m.ports, func(p *port) bool { return bySender[p] != nil })
+	if err := send(ctx, m.prober, senders, bySender); err != nil {
+		return err
+	}
+	for _, g := range m.groups {
+		g.keep(usable(g.ports))
+	}
+	return nil
 }
 
 // send reads the link of each port and runs the port's checks.
@@ -87,6 +123,7 @@ func send(ctx context.Context, prober prober, ports []*port, checks map[*port][]
 		for _, c := range checks[p] {
 			request.Targets = append(request.Targets, c.Target)
 		}
+		sent := time.Now()
 		response, err := prober.probe(ctx, p, request)
 		if err != nil {
 			p.err = fmt.Errorf("cannot run the probe in its pod: %w", err)
@@ -95,7 +132,7 @@ func send(ctx context.Context, prober prober, ports []*port, checks map[*port][]
 		p.link = response.Link
 		for i, c := range checks[p] {
 			c.Result = response.Results[i]
-			c.done = true
+			c.sent = sent
 		}
 		return nil
 	})

@@ -20,12 +20,11 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency"
-	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
 const (
 	pollInterval = 2 * time.Second
-	// stuckAfter is how long the test waits for further progress once all remaining pods have a warning.
+	// stuckAfter is how long the test waits for further progress before it asks why the remaining pods wait.
 	stuckAfter     = 45 * time.Second
 	requestTimeout = 30 * time.Second
 	cleanUpTimeout = 5 * time.Minute
@@ -118,13 +117,13 @@ func (s *pods) awaitStart(ctx context.Context, ports []*port, deadline time.Time
 		if !late && time.Since(progressed) < stuckAfter {
 			continue
 		}
-		warnings, err := s.warnings(ctx)
+		delays, err := s.delays(ctx)
 		if err != nil {
 			return err
 		}
-		if late || !slices.ContainsFunc(waiting, func(p *port) bool { return warnings[p.pod] == nil }) {
+		if late || !slices.ContainsFunc(waiting, func(p *port) bool { return !p.isStuck(delays[p.pod]) }) {
 			for _, p := range waiting {
-				p.giveUp(warnings[p.pod])
+				p.giveUp(delays[p.pod].cause)
 			}
 			break
 		}
@@ -155,44 +154,6 @@ func (s *pods) runningInterfaces(ctx context.Context) (map[string]string, error)
 		}
 	}
 	return interfaces, nil
-}
-
-// Reasons of events that show a lack of resources, and not a failure.
-const (
-	failedScheduling = "FailedScheduling"
-	waitsForAddress  = "WaitsForAddress"
-)
-
-// warnings returns for each pod the event that best explains why the pod waits.
-func (s *pods) warnings(ctx context.Context) (map[string]*corev1.Event, error) {
-	events, err := s.kube.CoreV1().Events(s.Namespace).List(ctx,
-		metav1.ListOptions{FieldSelector: "involvedObject.kind=Pod"})
-	if err != nil {
-		return nil, fmt.Errorf("list the events of the probe pods: %w", err)
-	}
-	last := map[string]*corev1.Event{}
-	for _, e := range events.Items { // an object's events are named, and so listed, in the order of their creation
-		switch pod := e.InvolvedObject.Name; {
-		case last[pod] != nil && last[pod].Reason == waitsForAddress: // kubelet's later warning has the same cause
-		case e.Reason == "Scheduled" && last[pod] != nil && last[pod].Reason == failedScheduling:
-			delete(last, pod)
-		case e.Type == corev1.EventTypeWarning || e.Reason == waitsForAddress:
-			last[pod] = &e
-		}
-	}
-	return last, nil
-}
-
-// giveUp records why the port's pod did not start. The event may be nil.
-func (p *port) giveUp(e *corev1.Event) {
-	switch {
-	case e == nil:
-		p.err = errors.New("the probe pod did not start in time; check the node, or raise --timeout")
-	case e.Reason == failedScheduling, e.Reason == waitsForAddress && p.segment.DHCP == nil:
-		p.skip(advice.Name(e.Message))
-	default:
-		p.err = fmt.Errorf("the probe pod did not start: %s", advice.Name(e.Message))
-	}
 }
 
 // cleanUp deletes the pods and claims, and waits until they are gone.

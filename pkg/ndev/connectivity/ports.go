@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -241,6 +242,10 @@ func hasSubnetFor(segment *v2alpha1.CiliumNetworkDriverNetworkSpec, node labels.
 	return len(segment.Subnets) == 0 || slices.ContainsFunc(segment.Subnets, selects)
 }
 
+func lacksCarrier(d inventory.Device) bool {
+	return slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return path.Base(p.Name) == "no-carrier" })
+}
+
 // findCandidates keeps the free and healthy devices, or records why there is none.
 func (p *port) findCandidates(devices []inventory.Device) {
 	free := filter(devices, func(d inventory.Device) bool { return d.State == inventory.StateFree })
@@ -253,6 +258,7 @@ func (p *port) findCandidates(devices []inventory.Device) {
 		p.Pool = healthy[0].Pool
 	case len(free) > 0:
 		p.Pool = free[0].Pool
+		p.isDownOnHost = slices.ContainsFunc(free, lacksCarrier)
 		p.err = fmt.Errorf("no free device is healthy (%s); see kubectl ndev --node %s", free[0].Health(), p.Node)
 	case len(devices) > 0:
 		p.Pool = devices[0].Pool

@@ -37,7 +37,7 @@ type Cause string
 
 // The causes appear in JSON output and must not change.
 const (
-	// NotProbed means that the device is unhealthy, or that the probe pod did not start or answer.
+	// NotProbed means that the device is unhealthy or has no carrier, or that the probe pod did not start or answer.
 	NotProbed Cause = "NotProbed"
 	// Isolated means that a port reaches no other node.
 	Isolated Cause = "Isolated"

@@ -50,6 +50,8 @@ type Result struct {
 // Link is the state of an interface.
 type Link struct {
 	MTU int `json:"mtu"`
+	// NoCarrier is true while the link is down or still training.
+	NoCarrier bool `json:"noCarrier,omitempty"`
 	// Addresses are the global addresses.
 	Addresses []netip.Prefix `json:"addresses"`
 	// Destinations and NextHops are those of the interface's routes, in all tables.

@@ -68,7 +68,7 @@ func Run(r Request) (Response, error) {
 }
 
 func readLink(conn *rtlink.Conn, device netlink.Link) (Link, error) {
-	link := Link{MTU: min(device.Attrs().MTU, maxSize)}
+	link := Link{MTU: min(device.Attrs().MTU, maxSize), NoCarrier: device.Attrs().RawFlags&unix.IFF_LOWER_UP == 0}
 	addresses, err := conn.Addrs(device.Attrs().Index)
 	if err != nil {
 		return link, err

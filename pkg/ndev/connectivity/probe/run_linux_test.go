@@ -23,10 +23,11 @@ func TestRun(t *testing.T) {
 		onPeer string
 		want   Result
 	}{
-		"healthy":   {"true", Result{9000, true}},
-		"small MTU": {"ip link set lan mtu 1500", Result{1500, true}},
-		"absent":    {"ip address flush dev lan", Result{}},
-		"no echo":   {"cd /proc/sys/net; echo 1 | tee ipv4/icmp_echo_ignore_all ipv6/icmp/echo_ignore_all", Result{0, true}},
+		"healthy":    {"true", Result{9000, true}},
+		"small MTU":  {"ip link set lan mtu 1500", Result{1500, true}},
+		"absent":     {"ip address flush dev lan", Result{}},
+		"no carrier": {"ip link set lan down", Result{}},
+		"no echo":    {"cd /proc/sys/net; echo 1 | tee ipv4/icmp_echo_ignore_all ipv6/icmp/echo_ignore_all", Result{0, true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -47,6 +48,7 @@ func TestRun(t *testing.T) {
 			got, err := Run(Request{Interface: "net1", Wait: 3 * time.Second, Targets: []Target{{v4, 9000}, {v6, 9000}}})
 			require.NoError(t, err)
 			require.Equal(t, []Result{test.want, test.want}, got.Results)
+			require.Equal(t, name == "no carrier", got.Link.NoCarrier)
 			require.Equal(t, []netip.Addr{v4}, got.Link.NextHops)
 			require.True(t, got.Link.HasRouteTo(netip.MustParseAddr("198.51.100.1")))
 			require.False(t, got.Link.HasRouteTo(netip.MustParseAddr("2001:db8:1::1")))
