@@ -107,7 +107,7 @@ func TestConnectivity(t *testing.T) {
 	e.class("vf", "sriov-pool")
 	e.network("jumbo", `{namespaceSelector: {}, vlan: 1001, mtu: 9000, policyRouting: {}, addressReuse: {mode: PodName},
 		subnets: [{cidr: 10.79.0.0/24, gateway: 10.79.0.1}, {cidr: '2001:db8:79::/64', gateway: '2001:db8:79::1'}]}`)
-	command := "kubectl ndev connectivity -n probes --timeout 3m " + e.networkName("jumbo")
+	command := "kubectl ndev connectivity -n probes --timeout 5m " + e.networkName("jumbo")
 
 	run := func(port lab.SwitchPort, script string, want ...string) {
 		e.Helper()

@@ -18,6 +18,8 @@ type SwitchPort struct {
 	MTU int
 	// DroppedVLAN is a VLAN that the port does not carry.
 	DroppedVLAN int
+	// Blocking drops all frames although the link has a carrier, as spanning tree does with a new link.
+	Blocking bool
 }
 
 // SetSwitchPort configures the switch port that a PF is cabled to.
@@ -32,7 +34,11 @@ func (n *Node) SetSwitchPort(ctx context.Context, pf string, port SwitchPort) er
 	rules := fmt.Sprintf("add table bridge %s; delete table bridge %[1]s;", u.tap)
 	if port.DroppedVLAN != 0 {
 		rules += fmt.Sprintf("table bridge %s { chain port { type filter hook forward priority 0; "+
-			"iifname %[1]q vlan id %d drop; oifname %[1]q vlan id %d drop; }; }", u.tap, port.DroppedVLAN)
+			"iifname %[1]q vlan id %d drop; oifname %[1]q vlan id %d drop; }; };", u.tap, port.DroppedVLAN)
+	}
+	if port.Blocking {
+		rules += fmt.Sprintf("table bridge %s { chain blocking { type filter hook forward priority 0; "+
+			"iifname %[1]q drop; oifname %[1]q drop; }; };", u.tap)
 	}
 	return n.configurePort(ctx, u.tap,
 		[]string{"nft", rules}, []string{"ip", "link", "set", u.tap, "mtu", strconv.Itoa(port.MTU)})
