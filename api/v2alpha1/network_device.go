@@ -55,7 +55,7 @@ type DeviceChoice struct {
 	Bridge *BridgeParent `json:"bridge,omitempty"`
 
 	// sriov gives each pod a VF. The PF gets the largest vfCount and mtu of its networks, once no pod uses it. mtu
-	// defaults to the network's. Without resize, the number of VFs only grows.
+	// defaults to the network's. Without resize, a PF that has VFs keeps them, even if they are too few.
 	//
 	// +optional
 	SRIOV *SRIOVDeviceConfig `json:"sriov,omitempty"`

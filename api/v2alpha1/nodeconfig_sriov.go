@@ -56,7 +56,7 @@ type SRIOVDeviceConfig struct {
 	// +kubebuilder:validation:Maximum=4096
 	VfCount int32 `json:"vfCount"`
 
-	// mtu raises the PF's MTU. It never lowers it.
+	// mtu raises the PF's MTU, and never lowers it. The change always waits as with waitForDrain.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=68
@@ -69,8 +69,8 @@ type SRIOVDeviceConfig struct {
 	// +kubebuilder:validation:Enum=Never;WhenFree
 	Resize string `json:"resize,omitempty"`
 
-	// waitForDrain delays a resize or a higher MTU until the node is cordoned or no VF of the PF is in use. The PF keeps
-	// serving new pods until then.
+	// waitForDrain delays a resize until the node is cordoned or no VF of the PF is in use. The PF keeps serving new pods
+	// until then.
 	//
 	// +optional
 	WaitForDrain bool `json:"waitForDrain,omitempty"`

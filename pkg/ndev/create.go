@@ -74,6 +74,8 @@ Waits for the nodes, and prints what to add to a pod. If the network works on no
 	flags.String("sriov", "", "Give each pod a virtual function (VF) of this NIC")
 	flags.String("nic", "", "Move this physical NIC into one pod of each node")
 	flags.Int32Var(&c.VFs, "vfs", 0, "The number of VFs to create on each node (default: use the existing VFs)")
+	flags.BoolVar(&c.Resize, "resize", false,
+		"Recreate a NIC's VFs if their number is not --vfs, once no pod uses them; they lose their settings")
 	flags.BoolVar(&c.PublishPFs, "publish-pfs", false,
 		"Publish the PF as one device instead of each VF, which keeps the scheduler fast for pods with several networks")
 	flags.BoolVar(&c.DPDK, "dpdk", false, "Bind each pod's VF or NIC to vfio-pci, for DPDK")

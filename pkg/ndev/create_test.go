@@ -75,6 +75,7 @@ func TestCreateRefusesBadInput(t *testing.T) {
 		"lan --macvlan a/b":                                "must be an interface name",
 		"lan --sriov eth0#1":                               "without a list of VFs",
 		"lan --macvlan eth0 --vfs 2":                       "--vfs applies only to --sriov",
+		"lan --sriov eth0 --resize":                        "--resize needs --sriov, and the number of VFs in --vfs",
 		"lan --sriov eth0 --vfs -2":                        "vfCount",
 		"lan --nic eth1 --vlan 7":                          "set it on the switch port",
 		"lan --macvlan eth0 --vlan 5000":                   "less than or equal to 4094",
@@ -176,6 +177,7 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "OpenPool", s.testOpenPool)
 	s.scenario(t, "OtherHosts", s.testOtherHosts)
 	s.scenario(t, "Resets", s.testResets)
+	s.scenario(t, "TooFewVFs", s.testTooFewVFs)
 	s.scenario(t, "NetworksInFiles", s.testNetworksInFiles)
 	s.scenario(t, "Diff", s.testDiff)
 	s.scenario(t, "InterruptedDelete", s.testInterruptedDelete)

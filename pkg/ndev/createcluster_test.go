@@ -147,7 +147,7 @@ func condition(kind, message string) metav1.Condition {
 }
 
 // statusOf models nodes with the NICs eth0, eth1 and ens1f0. Only node1 also has eth2. On eth1, Cilium drops the VLANs
-// 3000 to 3009, and is guessed to drop the next ten. eth1 also has an RDMA device in shared mode.
+// 3000 to 3009, and is guessed to drop the next ten. eth1 also has four VFs, and an RDMA device in shared mode.
 func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	has := func(name string) bool {
 		nic, _, _ := strings.Cut(name, "#")
@@ -190,7 +190,15 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 	}
 	if m := merged.Spec.DeviceManagerConfigs; m != nil && m.SRIOV != nil {
 		for _, pf := range slices.Concat(m.SRIOV.Ifaces, m.SRIOV.Wished) {
-			status.PFs = append(status.PFs, v2alpha1.PFStatus{Name: pf.IfName, VFs: pf.VfCount, State: v2alpha1.PFConfigured})
+			found := v2alpha1.PFStatus{Name: pf.IfName, VFs: pf.VfCount, State: v2alpha1.PFConfigured}
+			if pf.IfName == "eth1" && pf.VfCount > 4 && pf.Resize == "" {
+				found = v2alpha1.PFStatus{Entry: wishes.PFEntry, Name: pf.IfName, VFs: 4, State: v2alpha1.PFFailed}
+				status.Problems = append(status.Problems, v2alpha1.Problem{
+					Reason: "ConfigNotMet", Impact: v2alpha1.ImpactNotice, Manager: "sr-iov", Interface: pf.IfName,
+					Field: "wishes.vfCount", Message: "the agent says that eth1 has too few VFs",
+				})
+			}
+			status.PFs = append(status.PFs, found)
 		}
 	}
 	for _, pool := range merged.Spec.Pools {

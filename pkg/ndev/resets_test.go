@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
 // testResets adds a network with a higher MTU to a PF that pods use.
@@ -40,6 +42,25 @@ func (s *site) testResets(t *testing.T) {
 			require.Contains(t, warnings(change), "the change waits until these pods stop: pod red/parent, pod red/vf.")
 		}
 	})
+}
+
+// testTooFewVFs asks for more VFs than a PF has.
+func (s *site) testTooFewVFs(t *testing.T) {
+	const more = "create more --sriov eth1 --vfs 6 --vlan 6"
+	require.Contains(t, s.refuses(t, more, "undone"), "failed: the agent says that eth1 has too few VFs")
+	s.must(t, more+" --wait=false")
+	require.Empty(t, s.network(t, "more").Device.SRIOV.Resize)
+	require.Contains(t, s.must(t, "create enough --sriov eth1 --vfs 4 --vlan 4"), "ready on 2 of 2 nodes")
+	s.must(t, "create copied --sriov eth1 --vlan 5 --wait=false")
+	require.EqualValues(t, 4, s.network(t, "copied").Device.SRIOV.VfCount)
+
+	s.refuses(t, more+" --resize", "exists with other settings")
+	s.must(t, "delete more")
+	require.Contains(t, s.must(t, more+" --resize"), "eth1 has 6 VFs")
+	require.Equal(t, v2alpha1.ResizeWhenFree, s.network(t, "more").Device.SRIOV.Resize)
+	for _, again := range []string{more, more + " --resize"} {
+		require.Contains(t, s.must(t, again+" --wait=false"), "Kept Network more.")
+	}
 }
 
 // A node whose PF waits still has the VFs that are in use, so it is not without devices.

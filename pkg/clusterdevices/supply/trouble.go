@@ -116,17 +116,24 @@ func (s Selector) Resize(config *v2alpha1.CiliumNetworkDriverNodeConfig, cordone
 	return advice.Advice{}, false
 }
 
-func waitsForDrain(config *v2alpha1.CiliumNetworkDriverNodeConfig, pf v2alpha1.PFStatus) (waits bool) {
-	waits = pf.Entry == wishes.PFEntry
+// waitsForDrain is false only for a pending resize without waitForDrain. Networks and changes of the MTU always wait.
+func waitsForDrain(config *v2alpha1.CiliumNetworkDriverNodeConfig, pf v2alpha1.PFStatus) bool {
+	waits := func(waitForDrain bool, resize string, vfCount int32) bool {
+		return waitForDrain || resize != v2alpha1.ResizeWhenFree || vfCount == pf.VFs
+	}
 	if m := config.Spec.DeviceManagerConfigs; m != nil && m.SRIOV != nil {
 		for i, entry := range m.SRIOV.Ifaces {
-			waits = waits || entry.WaitForDrain && pf.Entry == fmt.Sprintf("sriov.ifaces[%d]", i)
+			if pf.Entry == fmt.Sprintf("sriov.ifaces[%d]", i) {
+				return waits(entry.WaitForDrain, entry.Resize, entry.VfCount)
+			}
 		}
 		for i, entry := range m.SRIOV.PFSelectors {
-			waits = waits || entry.WaitForDrain && pf.Entry == fmt.Sprintf("sriov.pfSelectors[%d]", i)
+			if pf.Entry == fmt.Sprintf("sriov.pfSelectors[%d]", i) {
+				return waits(entry.WaitForDrain, entry.Resize, entry.VfCount)
+			}
 		}
 	}
-	return waits
+	return pf.Entry == wishes.PFEntry
 }
 
 // NICOf returns the host interface through which a device sends: its PF, its parent or the device itself.

@@ -27,3 +27,28 @@ func TestAdviceForAResizeBesideAnotherWait(t *testing.T) {
 	require.Contains(t, got.Fix, "remove mtu")
 	require.Contains(t, got.Fix, "restore vfCount")
 }
+
+// A PF whose MTU waits keeps its free VFs published until the cordon, so that wait is not why a pod has no device.
+func TestOnlyAResizeUnpublishesBeforeTheCordon(t *testing.T) {
+	type entry = v2alpha1.SRIOVDeviceConfig
+	for e, unpublishes := range map[entry]bool{
+		{MTU: 9000}: false,
+		{MTU: 9000, VfCount: 4, Resize: v2alpha1.ResizeWhenFree}:          false,
+		{VfCount: 6, Resize: v2alpha1.ResizeWhenFree, WaitForDrain: true}: false,
+		{VfCount: 6, Resize: v2alpha1.ResizeWhenFree}:                     true,
+	} {
+		config := &v2alpha1.CiliumNetworkDriverNodeConfig{}
+		config.Spec.DeviceManagerConfigs = &v2alpha1.CiliumNetworkDriverDeviceManagerConfig{
+			SRIOV: &v2alpha1.SRIOVDeviceManagerConfig{Ifaces: []entry{e}},
+		}
+		config.Spec.Pools = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{
+			PoolName: "fast", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{PfNames: []string{"ens1f0"}},
+		}}
+		config.Status.PFs = []v2alpha1.PFStatus{{Entry: "sriov.ifaces[0]", Name: "ens1f0", State: v2alpha1.PFWaiting, VFs: 4}}
+		selector := Selector{drivers: []string{"d"}}
+		_, found := selector.Resize(config, false)
+		require.Equal(t, unpublishes, found, "%+v", e)
+		_, found = selector.Resize(config, true)
+		require.True(t, found, "%+v on a cordoned node", e)
+	}
+}

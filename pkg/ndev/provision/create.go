@@ -150,6 +150,9 @@ func (p *plan) adopt(object *unstructured.Unstructured, r Request) error {
 	for _, flag := range []string{"pool", "vfs"} { // An earlier run may have copied them.
 		want[flag] = cmp.Or(want[flag], have[flag])
 	}
+	if _, resizes := have["resize"]; resizes { // The manual changes the number of VFs with an edit that sets it.
+		want["resize"] = ""
+	}
 	if existing.Spec.Device == nil { // Its config has these settings.
 		maps.DeleteFunc(want, func(flag, _ string) bool { return slices.Contains(poolFlags, flag) })
 	}

@@ -50,11 +50,21 @@ func (p *plan) copyFrom(networks []network, nodes map[string]labels.Set, configs
 			continue
 		}
 		d.Pool = cmp.Or(d.Pool, n.Spec.Device.Pool)
-		if !hasCount {
+		if !hasCount && !p.staysBelow(wish.SRIOV.VfCount, configs) {
 			d.SRIOV.VfCount = max(d.SRIOV.VfCount, wish.SRIOV.VfCount)
 		}
 	}
 	p.wish = p.Spec.Wish()
+}
+
+// staysBelow reports whether the PF has VFs on one of the plan's nodes, but has failed to get this many.
+func (p *plan) staysBelow(count int32, configs map[string]*nodeConfig) bool {
+	for _, node := range p.nodes {
+		if pf := pfStatus(configs[node], p.port.NIC); pf.State == v2alpha1.PFFailed && pf.VFs > 0 && pf.VFs < count {
+			return true
+		}
+	}
+	return false
 }
 
 // writtenEverywhere returns the written pool that has only the NIC's devices on each of the plan's nodes, or "". It also

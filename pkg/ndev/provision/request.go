@@ -38,6 +38,8 @@ type Request struct {
 	// Pool names the NIC's pool, unless it has one. It may be empty.
 	Pool           string
 	VFs, VLAN, MTU int32
+	// Resize lets the agent recreate a PF's VFs if their number is not VFs.
+	Resize bool
 	// PublishPFs makes the pool publish its PF instead of each VF.
 	PublishPFs bool
 	// DPDK binds each VF or physical NIC to vfio-pci, and RDMA gives containers the device's RDMA files.
@@ -109,6 +111,8 @@ func (r Request) device() (*v2alpha1.NetworkDevice, error) {
 		return nil, errors.New("--driver names the DRA driver; to bind the devices to vfio-pci, use --dpdk")
 	case r.VFs != 0 && r.Manager != devicekind.SRIOV:
 		return nil, errors.New("--vfs applies only to --sriov")
+	case r.Resize && r.VFs == 0:
+		return nil, errors.New("--resize needs --sriov, and the number of VFs in --vfs")
 	case strings.HasPrefix(r.NIC, "--"): // The flag has taken the next one as its value.
 		return nil, fmt.Errorf("%q is not the name of an interface", r.NIC)
 	case strings.Contains(r.NIC, ","):
@@ -131,6 +135,9 @@ func (r Request) device() (*v2alpha1.NetworkDevice, error) {
 		d.Bridge = &v2alpha1.BridgeParent{IfName: r.NIC}
 	case devicekind.SRIOV:
 		d.SRIOV = &v2alpha1.SRIOVDeviceConfig{IfName: r.NIC, VfCount: r.VFs}
+		if r.Resize {
+			d.SRIOV.Resize = v2alpha1.ResizeWhenFree
+		}
 	case devicekind.Netdev:
 		d.NIC = &v2alpha1.PhysicalNIC{IfName: r.NIC}
 	}

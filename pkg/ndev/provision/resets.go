@@ -10,6 +10,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
@@ -24,7 +25,9 @@ func (c *Cluster) checkResets(ctx context.Context, p *plan, configs map[string]*
 	}
 	nodes := sets.New[string]()
 	for _, node := range p.nodes {
-		if pf.MTU != 0 || pfStatus(configs[node], pf.IfName).VFs < pf.VfCount {
+		vfs := pfStatus(configs[node], pf.IfName).VFs
+		changesVFs := vfs != pf.VfCount && (vfs == 0 || pf.Resize == v2alpha1.ResizeWhenFree)
+		if pf.MTU != 0 || changesVFs {
 			nodes.Insert(node)
 		}
 	}
@@ -35,7 +38,7 @@ func (c *Cluster) checkResets(ctx context.Context, p *plan, configs map[string]*
 	case err != nil:
 		return []string{fmt.Sprintf("A change of %s waits for the pods that use it, which are unknown: %v.", pf.IfName, err)}
 	case len(pods) > 0:
-		return []string{fmt.Sprintf("If %s has a lower MTU or fewer VFs, the change waits until these pods stop: %s. "+
+		return []string{fmt.Sprintf("If %s needs a higher MTU or new VFs, the change waits until these pods stop: %s. "+
 			"With --wait=false, the command leaves the change pending.", pf.IfName, advice.Some(pods))}
 	}
 	return nil

@@ -276,6 +276,7 @@ func fixedFlagsOf(n *network) fixedFlags {
 	for name, isSet := range map[string]bool{
 		"dpdk": class.Driver != "", "rdma": class.RDMA, "publish-pfs": d.Publish == v2alpha1.PublishPFs,
 		"policy-routed": d.PolicyRouted, "allow-shared-rdma": d.AllowSharedRDMA,
+		"resize": d.SRIOV != nil && d.SRIOV.Resize == v2alpha1.ResizeWhenFree,
 	} {
 		if isSet {
 			flags[name] = ""
@@ -299,7 +300,7 @@ func describeSettings(fixed fixedFlags, spec *networkSpec) string {
 	}
 	addFixed(slices.Collect(maps.Values(DeviceFlags()))...)
 	addFixed("pool", "vfs")
-	for _, name := range append([]string{"dpdk", "rdma"}, poolFlags...) {
+	for _, name := range append([]string{"resize", "dpdk", "rdma"}, poolFlags...) {
 		_, isSet := fixed[name]
 		add("--"+name, isSet)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
+	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -59,7 +60,7 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 	results := map[string]result{}
 	shown := map[string]result{}
 	for confirmed := false; ; {
-		problem, err := c.poll(ctx, p, results)
+		whole, err := c.poll(ctx, p, results)
 		if err != nil {
 			return err
 		}
@@ -75,15 +76,15 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 		switch {
 		case len(nodes[failed]) == len(results):
 			return fmt.Errorf("no node can provide the network %s: see each node's cause above", p.Name)
-		case problem.phase == failed:
-			return fmt.Errorf("the network %s is not ready: %s", p.Name, problem.message)
-		case (len(nodes[waiting]) > 0 || problem.phase == waiting) && waited < timeout:
+		case whole.phase == failed:
+			return fmt.Errorf("the network %s is not ready: %s", p.Name, whole.message)
+		case (len(nodes[waiting]) > 0 || whole.phase == waiting) && waited < timeout:
 			if !concurrency.Sleep(ctx, pollInterval(len(results))) {
 				return context.Cause(ctx)
 			}
 			continue
-		case problem.phase == waiting:
-			return fmt.Errorf("after %s, %s", timeout, problem.message)
+		case whole.phase == waiting:
+			return fmt.Errorf("after %s, %s", timeout, whole.message)
 		case len(nodes[ready])+len(nodes[unavailable])+len(nodes[blocked]) == 0:
 			return fmt.Errorf("no node was ready after %s; check the agents, or raise --timeout", timeout)
 		}
@@ -189,6 +190,9 @@ func (p *plan) judge(n *nodeConfig) result {
 	pool := serving.PoolStatus(n, status.Pool)
 	pf := pfStatus(n, own.NIC)
 	nic := serving.NICs(n, func(port poolfilter.Port) bool { return port == own })
+	if p.lacksOnlyVFsOfOthers(n, pf) {
+		nic = serving.Verdict{}
+	}
 	managed := serving.Managed(n, status.Pool)
 	wish := serving.WishOf(n, p.wish)
 	verdict := wish.Judge(&p.Spec)
@@ -232,6 +236,20 @@ func (p *plan) judge(n *nodeConfig) result {
 		r.message += ", but " + warning
 	}
 	return r
+}
+
+// lacksOnlyVFsOfOthers reports whether a PF has failed only because another network asks for more VFs than it has.
+func (p *plan) lacksOnlyVFsOfOthers(n *nodeConfig, pf v2alpha1.PFStatus) bool {
+	if p.wish.SRIOV == nil || pf.State != v2alpha1.PFFailed || pf.VFs < max(1, p.wish.SRIOV.VfCount) {
+		return false
+	}
+	var fields []string
+	for _, found := range n.Status.Problems {
+		if found.Reason == problem.ReasonConfigNotMet && found.Interface == pf.Name {
+			fields = append(fields, found.Field)
+		}
+	}
+	return slices.Equal(fields, []string{wishes.PFEntry + ".vfCount"})
 }
 
 // whyNoDevices returns why a NIC whose settings are applied has no devices, or "".

@@ -75,7 +75,7 @@ func (p *provisioner) awaitDrain(pf *pfState, t target, change string, vfUsers [
 	if len(users) == 0 {
 		return finding{}
 	}
-	return t.in(v2alpha1.PFWaiting, "%s waits for a drain of the node (waitForDrain), because the PF is in use (%s); "+
+	return t.in(v2alpha1.PFWaiting, "%s waits for a drain of the node, because the PF is in use (%s); "+
 		"it serves new pods until the node is cordoned", change, listUsers(users))
 }
 
@@ -85,7 +85,7 @@ func (m *Manager) checkNotWithdrawn(pfAddr, pfName string) error {
 		return nil
 	}
 	return fmt.Errorf("the VFs of its PF %s are recreated as soon as none is in use (resize: WhenFree), "+
-		"or are reset for a new MTU (waitForDrain)", pfName)
+		"or are reset for a new MTU", pfName)
 }
 
 // checkAvailable refuses a new claim for a VF whose PF is about to be reset. Otherwise, a queue of pending pods would keep

@@ -70,7 +70,7 @@ func TestResizeFollowsDrain(t *testing.T) {
 			require.Contains(t, s.PFs[0].Message, message)
 			require.Len(t, s.Devices, devices)
 		}
-		expect(hangLimit, 4, "waits for a drain of the node (waitForDrain), because the PF is in use "+
+		expect(hangLimit, 4, "waits for a drain of the node, because the PF is in use "+
 			"(VF 0: pod a/daemon, VF 1: pod b/app)")
 		for _, s := range r.published() {
 			require.Len(t, s.Devices, 4, "no VF is unpublished even for a moment")
@@ -92,7 +92,7 @@ func TestResizeFollowsDrain(t *testing.T) {
 	})
 }
 
-// Each change that resets the PF follows waitForDrain.
+// Each change of the VFs follows waitForDrain, and a change of the MTU always waits.
 func TestResetsFollowWaitForDrain(t *testing.T) {
 	const vf, parent = "0000-03-10-0", "macvlan-" + pfName
 	type entry = v2alpha1.SRIOVDeviceConfig
@@ -110,7 +110,8 @@ func TestResetsFollowWaitForDrain(t *testing.T) {
 		"resize with a VF in use":       {entry: resize, used: vf, with: whenFree, without: whenFree},
 		"resize with a macvlan pod":     {entry: resize, used: parent, with: whenFree, without: atOnce},
 		"MTU of an idle PF":             {entry: mtu, with: atOnce, without: atOnce},
-		"MTU with a VF in use":          {entry: mtu, used: vf, with: whenFree, without: atOnce},
+		"MTU with a VF in use":          {entry: mtu, used: vf, with: whenFree, without: whenFree},
+		"MTU with a pod on a VLAN":      {entry: mtu, used: parent + "-v100", with: whenFree, without: whenFree},
 		"MTU with a macvlan pod":        {entry: mtu, used: parent, with: whenFree, without: whenFree},
 		"first VFs":                     {entry: entry{VfCount: 6}, noVFs: true, with: atOnce, without: atOnce},
 		"first VFs, with a macvlan pod": {entry: entry{VfCount: 6}, noVFs: true, used: parent, with: whenFree},
@@ -140,7 +141,7 @@ func TestResetsFollowWaitForDrain(t *testing.T) {
 						if !changed {
 							require.Contains(t, s.PFs[0].Message, "pod a/app")
 						}
-						if changed || waitForDrain && stage == atOnce {
+						if changed || (waitForDrain || test.entry.MTU != 0) && stage == atOnce {
 							require.Len(t, s.Devices, 2)
 						}
 					}
@@ -155,7 +156,7 @@ func TestImpossibleMTUAsksForNoDrain(t *testing.T) {
 		node := newNode(t)
 		w := &workloads{}
 		node.write(filepath.Join(bus, pfAddr, "sriov_numvfs"), "2")
-		r := run(t, node.manager(w.params(v2alpha1.SRIOVDeviceConfig{MTU: 9700, WaitForDrain: true})))
+		r := run(t, node.manager(w.params(v2alpha1.SRIOVDeviceConfig{MTU: 9700})))
 		after(2 * rescan.PollInterval)
 		w.byDevice.Store("0000-03-10-0", "a/app")
 		after(3 * retryInterval)

@@ -117,8 +117,8 @@ func (p *provisioner) applyMTU(ctx context.Context, pf *pfState, t target) (_ fi
 		return t.failed("mtu", "read its interface: %v", err), false
 	case l.MTU >= t.want.mtu:
 		return finding{}, false
-	case pf.raised.isRecent(present), t.want.waitForDrain && pf.mtuRefused == present:
-		// With waitForDrain, each retry would withdraw the free VFs or ask for a drain.
+	case pf.raised.isRecent(present), pf.mtuRefused == present:
+		// Each retry of a refused MTU would withdraw the free VFs or ask for a drain.
 		return pf.raised.finding, false
 	}
 	// The kernel would copy a new MTU into ipvlan subinterfaces (ipvlan_device_event).
@@ -130,8 +130,9 @@ func (p *provisioner) applyMTU(ctx context.Context, pf *pfState, t target) (_ fi
 		return refusal, false
 	}
 	change := fmt.Sprintf("raising its MTU from %d to %d", l.MTU, t.want.mtu)
+	t.want.waitForDrain = true // Many drivers reset the PF and its VFs, so an MTU waits whatever the entry sets.
 	wait := finding{}
-	if t.want.waitForDrain && p.sysfs.countVFs(t.addr) > 0 {
+	if p.sysfs.countVFs(t.addr) > 0 {
 		wait, withdraw = p.awaitIdle(ctx, pf, t, "mtu", change)
 	} else {
 		wait = p.awaitDrain(pf, t, change, nil)
@@ -170,7 +171,7 @@ func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (
 		return t.failed("vfCount", "read the limit of VFs: %v", err), false
 	}
 	have, err := nicsysfs.Number(p.sysfs.path(t.addr, "sriov_numvfs"))
-	if t.want.grow {
+	if t.want.acceptsMore {
 		want = max(want, have)
 	}
 	present := application{p, t.index}
@@ -188,16 +189,25 @@ func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (
 	case p.talosLeasesVFs:
 		return t.failed("vfCount", "no VFs are created, because Talos runs DHCP on each, which can change the node's address").
 			withFix(talosFix), false
-	case have != 0 && (t.want.resize || t.want.grow):
+	case have != 0 && t.want.resize:
 		return p.resize(ctx, pf, t, have)
 	case have != 0:
 		return t.failed("vfCount", "%d VFs are wanted and it has %d, which are left as they are", want, have).
-			withFix("set resize: WhenFree and waitForDrain: true, or remove all of them"), false
+			withFix(t.want.resizeFix()), false
 	case pf.applied == present && !t.want.resize:
 		return t.failed("vfCount", "%d VFs are wanted and it has 0, because something else removed them: "+
 			"they are recreated when the manager's configuration changes or the agent restarts", want), false
 	}
 	return p.create(ctx, pf, t, limit), false
+}
+
+// resizeFix says how to allow a resize in the object that has asked for the number of VFs.
+func (c pfConfig) resizeFix() string {
+	if c.wishedCount {
+		return "ask for as many VFs as it has; or set resize: WhenFree in the network, as kubectl ndev create --resize " +
+			"does, which recreates all VFs without their MAC addresses, VLANs and drivers"
+	}
+	return "set resize: WhenFree and waitForDrain: true, or remove all of them"
 }
 
 // create creates the VFs of a PF that has none.

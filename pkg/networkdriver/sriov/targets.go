@@ -29,8 +29,8 @@ type pfConfig struct {
 	waitForDrain bool
 	// bySelector is true for an entry of pfSelectors that names no PF.
 	bySelector bool
-	// grow allows a resize to more VFs, and accepts a PF that has more than vfCount.
-	grow bool
+	// acceptsMore is true if a PF with more VFs than vfCount needs no change.
+	acceptsMore bool
 	// wishedCount and wishedMTU are true for the settings that come from wishes.
 	wishedCount, wishedMTU bool
 }
@@ -93,7 +93,7 @@ func (c *pfConfig) fill(wish v2alpha1.SRIOVDeviceConfig) {
 		c.wishedCount = true
 		c.waitForDrain = true
 		c.resize = wish.Resize == v2alpha1.ResizeWhenFree
-		c.grow = wish.Resize == ""
+		c.acceptsMore = wish.Resize == ""
 	}
 	if c.mtu == 0 && wish.MTU > 0 {
 		c.mtu = int(wish.MTU)

@@ -15,14 +15,41 @@ import (
 	"github.com/cilium/networkdriver/pkg/testutils/cardmodel"
 )
 
-func TestWishedCountOnlyGrowsAndWaits(t *testing.T) {
-	for wished, want := range map[int32]int{2: 4, 6: 6} {
+func TestWishedCountRemovesNoVF(t *testing.T) {
+	for _, wished := range []int32{2, 4, 6} {
+		synctest.Test(t, func(t *testing.T) {
+			node := newNode(t)
+			numVFs := filepath.Join(bus, pfAddr, "sriov_numvfs")
+			node.write(numVFs, "4")
+			config := sriovConfig()
+			config.Wished = []v2alpha1.SRIOVDeviceConfig{{IfName: pfName, VfCount: wished}}
+			r := run(t, node.manager(Params{Config: config, NodeIPs: knownNodeIPs}))
+			after(2 * hangLimit)
+			require.Equal(t, "4", node.read(numVFs))
+			for _, s := range r.published() {
+				require.Len(t, s.Devices, 2, "no VF is unpublished even for a moment")
+			}
+			if wished <= 4 {
+				require.Empty(t, r.last().Problems)
+				return
+			}
+			require.Len(t, r.last().Problems, 1)
+			require.Equal(t, "wishes.vfCount", r.last().Problems[0].Field)
+			require.Regexp(t, "6 VFs are wanted and it has 4, .* create --resize", r.last().Problems[0].Message)
+		})
+	}
+}
+
+func TestWishedResizeWaits(t *testing.T) {
+	for _, wished := range []int32{2, 6} {
 		synctest.Test(t, func(t *testing.T) {
 			m := newModel(t, cardmodel.I40E(), 4)
 			w := &workloads{}
 			params := w.params(v2alpha1.SRIOVDeviceConfig{})
 			params.Config.Ifaces = nil
-			params.Config.Wished = []v2alpha1.SRIOVDeviceConfig{{IfName: pfName, VfCount: wished}}
+			params.Config.Wished = []v2alpha1.SRIOVDeviceConfig{
+				{IfName: pfName, VfCount: wished, Resize: v2alpha1.ResizeWhenFree},
+			}
 			params.Owners = m.manager.owners
 			m.start(params)
 			held := m.claim(t, 0, types.DeviceConfig{})
@@ -36,7 +63,7 @@ func TestWishedCountOnlyGrowsAndWaits(t *testing.T) {
 			w.byDevice.Clear()
 			after(2 * hangLimit)
 			require.Equal(t, v2alpha1.PFConfigured, r.last().PFs[0].State)
-			require.Len(t, r.last().Devices, want)
+			require.Len(t, r.last().Devices, int(wished))
 		})
 	}
 }
