@@ -565,8 +565,8 @@ spec:
                                     rule: self.matches('^[!-.0-9;-~]+$') && self !=
                                       '.' && self != '..'
                                 mtu:
-                                  description: mtu raises the PF's MTU. It never lowers
-                                    it.
+                                  description: mtu raises the PF's MTU, and never
+                                    lowers it. The change always waits as with waitForDrain.
                                   format: int32
                                   maximum: 65535
                                   minimum: 68
@@ -589,8 +589,8 @@ spec:
                                   type: integer
                                 waitForDrain:
                                   description: |-
-                                    waitForDrain delays a resize or a higher MTU until the node is cordoned or no VF of the PF is in use. The PF keeps
-                                    serving new pods until then.
+                                    waitForDrain delays a resize until the node is cordoned or no VF of the PF is in use. The PF keeps serving new pods
+                                    until then.
                                   type: boolean
                               required:
                               - ifName

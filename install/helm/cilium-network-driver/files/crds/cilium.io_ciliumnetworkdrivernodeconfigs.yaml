@@ -405,8 +405,8 @@ spec:
                                 rule: self.matches('^[!-.0-9;-~]+$') && self != '.'
                                   && self != '..'
                             mtu:
-                              description: mtu raises the PF's MTU. It never lowers
-                                it.
+                              description: mtu raises the PF's MTU, and never lowers
+                                it. The change always waits as with waitForDrain.
                               format: int32
                               maximum: 65535
                               minimum: 68
@@ -429,8 +429,8 @@ spec:
                               type: integer
                             waitForDrain:
                               description: |-
-                                waitForDrain delays a resize or a higher MTU until the node is cordoned or no VF of the PF is in use. The PF keeps
-                                serving new pods until then.
+                                waitForDrain delays a resize until the node is cordoned or no VF of the PF is in use. The PF keeps serving new pods
+                                until then.
                               type: boolean
                           required:
                           - ifName
@@ -1604,7 +1604,7 @@ spec:
                 sriov:
                   description: |-
                     sriov gives each pod a VF. The PF gets the largest vfCount and mtu of its networks, once no pod uses it. mtu
-                    defaults to the network's. Without resize, the number of VFs only grows.
+                    defaults to the network's. Without resize, a PF that has VFs keeps them, even if they are too few.
                   properties:
                     ifName:
                       description: ifName is the PF's interface name.
@@ -1617,7 +1617,8 @@ spec:
                         rule: self.matches('^[!-.0-9;-~]+$') && self != '.' && self
                           != '..'
                     mtu:
-                      description: mtu raises the PF's MTU. It never lowers it.
+                      description: mtu raises the PF's MTU, and never lowers it. The
+                        change always waits as with waitForDrain.
                       format: int32
                       maximum: 65535
                       minimum: 68
@@ -1640,8 +1641,8 @@ spec:
                       type: integer
                     waitForDrain:
                       description: |-
-                        waitForDrain delays a resize or a higher MTU until the node is cordoned or no VF of the PF is in use. The PF keeps
-                        serving new pods until then.
+                        waitForDrain delays a resize until the node is cordoned or no VF of the PF is in use. The PF keeps serving new pods
+                        until then.
                       type: boolean
                   required:
                   - ifName
