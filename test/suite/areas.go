@@ -108,8 +108,10 @@ func clusters() []cluster {
 			{name: "ranges-on-node", inChart: []string{"TestClusterRangesOnNode"}},
 			{name: "node-nic", inChart: []string{"TestIPvlanOnNodeNIC", "TestNodePathOnEmulatedNode"}},
 			{name: "guides", inChart: []string{"TestLANGuide", "TestDPDKGuide"}},
-			{name: "changes", inChart: []string{"TestRollingResize", "TestLimitsOfVFs"}},
-			{name: "ndev", inChart: []string{"TestConnectivity", "TestClusterCheck", "TestDiagnosis"}},
+			{name: "changes", inChart: []string{"TestRollingResize", "TestLimitsOfVFs", "TestNodeKeepsItsVFs"}},
+			{name: "ndev", inChart: []string{
+				"TestConnectivity", "TestClusterCheck", "TestWiringBehindSpanningTree", "TestDiagnosis",
+			}},
 			{name: "policy", inChart: []string{"TestPolicy", "TestPolicyForGuest"}},
 			{name: "multus", inChart: []string{"TestMultus", "TestMigratedPods", "TestBridge"}},
 			{name: "uninstall", inChart: []string{"TestUninstall"}},
