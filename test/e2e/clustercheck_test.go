@@ -84,8 +84,8 @@ func TestClusterCheck(t *testing.T) {
 	}
 }
 
-// TestWiringBehindSpanningTree checks two networks in one run. The port of a physical NIC forwards only after 30 seconds,
-// and that of a PF drops its network's VLAN. TestClusterCheck shows that such VFs pass with a correct port.
+// TestWiringBehindSpanningTree checks two networks in one run. The port of a physical NIC forwards only after 30
+// seconds, and that of a PF drops its network's VLAN. TestClusterCheck shows that such VFs pass with a correct port.
 func TestWiringBehindSpanningTree(t *testing.T) {
 	e := startOnRelease(t)
 	n := e.nodes[1]
@@ -112,11 +112,11 @@ func TestWiringBehindSpanningTree(t *testing.T) {
 	assert.Regexp(e, `Failed +network tagged\n +ports: 0 passed, 2 failed`, out)
 	assert.Contains(e, out, "node1 ens1f0, node2 ens1f0: VLAN 1001 does not pass between them")
 	assert.Contains(e, out, "status 1")
-	assert.Regexp(e, `(?s)Repeating \d+ failed paths.*Repeating \d+ failed paths`, out, "both networks must fail at first")
+	assert.Regexp(e, `(?s)Repeating \d+ failed paths.*Repeating \d+ failed paths`, out, "both must fail at first")
 }
 
-// forwardAfterProbesStart opens a blocked switch port. The lab's switch cannot see a NIC's link, so the delay begins when
-// all nodes have a running probe pod, which is later than on a real switch.
+// forwardAfterProbesStart opens a blocked switch port. The lab's switch cannot see a NIC's link, so the delay begins
+// when all nodes have a running probe pod, which is later than on a real switch.
 func (e *T) forwardAfterProbesStart(ctx context.Context, n *lab.Node, pf string, delay time.Duration) error {
 	probes := metav1.ListOptions{LabelSelector: "networkdriver.cilium.io/connectivity-test"}
 	isStarting := func(pod corev1.Pod) bool { return pod.Status.Phase != corev1.PodRunning }

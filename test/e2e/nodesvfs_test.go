@@ -23,14 +23,15 @@ func TestNodeKeepsItsVFs(t *testing.T) {
 	})
 	e.onNode(n, fmt.Sprintf("ip link set %s up && echo %d > %s", lab.Uplink, vfCount, numVFs))
 	e.waitVFNames(n)
-	e.onNode(n, "set -e; for vf in 0 1 2 3; do ip link set "+lab.Uplink+" vf $vf mac 02:00:00:00:96:0$vf vlan 30$vf; done")
+	e.onNode(n, "set -e; for vf in 0 1 2 3; do "+
+		"ip link set "+lab.Uplink+" vf $vf mac 02:00:00:00:96:0$vf vlan 30$vf; done")
 	// A recreated VF would also have a new interface index.
 	const readVFs = "ip link show " + lab.Uplink + " | grep ' vf '; cat /sys/class/net/" + lab.Uplink + "v*/ifindex"
 	configured := e.onNode(n, readVFs)
 	require.Regexp(e, `02:00:00:00:96:03.* vlan 303`, configured)
 
-	create := "kubectl ndev create storage --sriov " + lab.Uplink + " --pool sriov-pool --vlan 100 --subnet 10.1.0.0/24 " +
-		"--selector kubernetes.io/hostname=" + n.Name()
+	create := "kubectl ndev create storage --sriov " + lab.Uplink + " --pool sriov-pool --vlan 100 " +
+		"--subnet 10.1.0.0/24 --selector kubernetes.io/hostname=" + n.Name()
 	out, err := e.Shell(e.ctx, repository, create+" --vfs 6 2>&1", nil)
 	require.Error(e, err, out)
 	require.Regexp(e, `(?s)6 VFs are wanted and it has 4.*create --resize.*the changes were undone`, out)

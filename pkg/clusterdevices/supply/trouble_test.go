@@ -44,7 +44,9 @@ func TestOnlyAResizeUnpublishesBeforeTheCordon(t *testing.T) {
 		config.Spec.Pools = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{
 			PoolName: "fast", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{PfNames: []string{"ens1f0"}},
 		}}
-		config.Status.PFs = []v2alpha1.PFStatus{{Entry: "sriov.ifaces[0]", Name: "ens1f0", State: v2alpha1.PFWaiting, VFs: 4}}
+		config.Status.PFs = []v2alpha1.PFStatus{
+			{Entry: "sriov.ifaces[0]", Name: "ens1f0", State: v2alpha1.PFWaiting, VFs: 4},
+		}
 		selector := Selector{drivers: []string{"d"}}
 		_, found := selector.Resize(config, false)
 		require.Equal(t, unpublishes, found, "%+v", e)

@@ -118,16 +118,23 @@ func TestPodThatDoesNotStart(t *testing.T) {
 		limit        time.Duration
 		want         string
 	}{
-		"device taken":     {events: []string{failedScheduling}, limit: time.Minute, want: "2 passed, 0 failed, 1 skipped"},
-		"network full":     {events: []string{waitsForAddress, "Later"}, limit: time.Minute, want: "Skipped: WaitsForAddress"},
-		"agent refuses":    {events: []string{"MTU"}, recurs: true, limit: 3 * time.Minute, want: "node3 eth0: the probe pod did not start: MTU"},
-		"one warning":      {events: []string{"Failed"}, startsAfter: 5 * time.Minute, limit: time.Hour, want: "3 passed"},
-		"brief warnings":   {events: []string{"Failed"}, recurs: true, startsAfter: 100 * time.Second, limit: time.Hour, want: "3 passed"},
-		"late lease":       {events: []string{waitsForAddress}, dhcp: true, startsAfter: 100 * time.Second, limit: time.Hour, want: "3 passed"},
+		"device taken": {events: []string{failedScheduling},
+			limit: time.Minute, want: "2 passed, 0 failed, 1 skipped"},
+		"network full": {events: []string{waitsForAddress, "Later"},
+			limit: time.Minute, want: "Skipped: WaitsForAddress"},
+		"agent refuses": {events: []string{"MTU"}, recurs: true,
+			limit: 3 * time.Minute, want: "node3 eth0: the probe pod did not start: MTU"},
+		"one warning": {events: []string{"Failed"}, startsAfter: 5 * time.Minute,
+			limit: time.Hour, want: "3 passed"},
+		"brief warnings": {events: []string{"Failed"}, recurs: true, startsAfter: 100 * time.Second,
+			limit: time.Hour, want: "3 passed"},
+		"late lease": {events: []string{waitsForAddress}, dhcp: true, startsAfter: 100 * time.Second,
+			limit: time.Hour, want: "3 passed"},
 		"warning and hang": {events: []string{"Failed"}, limit: time.Hour, want: "did not start: Failed"},
-		"node hangs":       {events: []string{failedScheduling, "Scheduled"}, limit: time.Hour, want: "did not start in time"},
-		"interrupted":      {limit: time.Second, want: "deadline exceeded"},
-		"over its quota":   {refusal: errors.New("quota"), limit: time.Second, want: "for node3 eth0: quota"},
+		"node hangs": {events: []string{failedScheduling, "Scheduled"},
+			limit: time.Hour, want: "did not start in time"},
+		"interrupted":    {limit: time.Second, want: "deadline exceeded"},
+		"over its quota": {refusal: errors.New("quota"), limit: time.Second, want: "for node3 eth0: quota"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

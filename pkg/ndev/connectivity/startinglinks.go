@@ -80,7 +80,7 @@ func (m *measurement) repeatEarlyFailures(ctx context.Context, forwarding time.T
 			return nil
 		}
 		if isFirst {
-			fmt.Fprintf(m.progress, "Repeating %d failed paths for up to %s, because spanning tree may still block a port\n",
+			fmt.Fprintf(m.progress, "Repeating %d failed paths for up to %s, because spanning tree may block a port\n",
 				len(early), forwardingWait)
 		}
 		if !concurrency.Sleep(ctx, pollInterval) {

@@ -15,8 +15,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// This file decides whether the node itself uses a VF, for a scan, for Prepare and for a reset of the PF. A release asks
-// none of this, because a VF that returns from a pod may have learned anything in its tenant's VLAN.
+// This file decides whether the node itself uses a VF, for a scan, for Prepare and for a reset of the PF. A release
+// asks none of this, because a VF that returns from a pod may have learned anything in its tenant's VLAN.
 
 // connectionReader reads the node's connections. That is slow, so it is called only for a VF with an address.
 type connectionReader func() (hostnet.Connections, error)
@@ -25,8 +25,8 @@ func readConnections() (hostnet.Connections, error) {
 	return hostnet.ReadConnections("/proc/thread-self")
 }
 
-// usedByNode returns why a scan must leave the VF to the node, or "". A default route of a policy routing table does not
-// count if a pool selects the VF anyway.
+// usedByNode returns why a scan must leave the VF to the node, or "". A default route of a policy routing table does
+// not count if a pool selects the VF anyway.
 func (m *Manager) usedByNode(vf *virtFn, d *Device, view *hostnet.View, connections connectionReader) string {
 	if vf.netdev == nil || m.isLearnedWhileHeld(vf, view) {
 		return ""

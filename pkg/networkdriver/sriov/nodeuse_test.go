@@ -89,7 +89,7 @@ func TestVFThatTheNodeUses(t *testing.T) {
 	}
 }
 
-// A lease without an end looks like a static address, and a tenant's server can give one to a VF that waits on the host.
+// A lease without an end looks like a static address, and a tenant can give one to a VF that waits on the host.
 func TestAddressesBlockNoClaimThatHasTheVF(t *testing.T) {
 	client, _ := connect(t)
 	node := newNode(t)
@@ -124,7 +124,8 @@ func TestUnmanagedPoolLeavesAConnectedVF(t *testing.T) {
 }
 
 func TestLinkLocalAddressReadsNoConnections(t *testing.T) {
-	reason, err := connectionOf([]nic.Address{{Local: netip.MustParseAddr("fe80::5")}}, func() (hostnet.Connections, error) {
+	linkLocal := []nic.Address{{Local: netip.MustParseAddr("fe80::5")}}
+	reason, err := connectionOf(linkLocal, func() (hostnet.Connections, error) {
 		return hostnet.Connections{}, unix.EIO
 	})
 	require.NoError(t, err)

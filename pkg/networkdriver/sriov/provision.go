@@ -204,8 +204,8 @@ func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (
 // resizeFix says how to allow a resize in the object that has asked for the number of VFs.
 func (c pfConfig) resizeFix() string {
 	if c.wishedCount {
-		return "ask for as many VFs as it has; or set resize: WhenFree in the network, as kubectl ndev create --resize " +
-			"does, which recreates all VFs without their MAC addresses, VLANs and drivers"
+		return "ask for as many VFs as it has; or set resize: WhenFree in the network, as kubectl ndev create " +
+			"--resize does, which recreates all VFs without their MAC addresses, VLANs and drivers"
 	}
 	return "set resize: WhenFree and waitForDrain: true, or remove all of them"
 }
