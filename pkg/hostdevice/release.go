@@ -42,7 +42,11 @@ func (c *call) release(ctx context.Context, host *nic.Place, r *record) error {
 	// Read the link again, so that success depends on what the kernel reports and not on what was requested.
 	link, err = host.ByIndex(index)
 	if err == nil && link != nil {
-		problem = errors.Join(problem, c.linkConfigs(host).Restore(ctx, link, r.config(), r.Settings))
+		untuned, restoreErr := c.linkConfigs(host).Restore(ctx, link, r.config(), r.Settings)
+		if untuned != nil {
+			c.log.Warn("The NIC returns without its original tuning", "nic", r.NIC.String(), "error", untuned)
+		}
+		problem = errors.Join(problem, restoreErr)
 	}
 	if err != nil {
 		return err

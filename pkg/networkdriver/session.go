@@ -150,7 +150,7 @@ func (s *session) buildManagers() (managers []device.Manager) {
 				Logger: s.log, SysfsPath: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath,
 				Addresses: a.Node.Addresses, Prepared: s.Prepared, InUse: s.InUse, Shared: s.Shared, Pools: s.Pools.Get,
 				PreparedShares: s.PreparedShares, ReserveGUIDs: a.guids.Reserve,
-				Cordoned: a.Node.Cordoned.Get, Pods: s.Pods, JournalDir: a.Config.JournalDir,
+				Cordoned: a.Node.Cordoned.Get, Pods: s.Pods, JournalDir: a.Config.JournalDir, Leftovers: &s.Leftovers,
 				LastChange: a.survey.LastChange, TalosLeasesVFs: netmanager.RunsTalos() && !a.Config.TalosDefaultDHCPOff,
 			}),
 		}
@@ -280,7 +280,7 @@ func (s *session) buildExecutor(managers []device.Manager, addresses addressing,
 		Rules:       s.rules, Restarts: s.Consumers.Restarts, VM: vms.Of,
 		MayChangeMAC: mayChangeMAC, RefusedHandlers: executor.Handlers(a.Config.RefusedRuntimeHandlers),
 		Events: a.Events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
-		RDMAFiles: s.rdmaFiles,
+		RDMAFiles: s.rdmaFiles, WasUnprivileged: s.Consumers.WasUnprivileged,
 	}, a.metrics.moves)
 }
 

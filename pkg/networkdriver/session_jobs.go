@@ -65,6 +65,7 @@ func sessionJobs(kinds []device.Kind) []sessionJob {
 		{"reconnections", phase.Started, (*session).followReconnections, internal},
 		{"operator-notes", phase.Compared, (*session).followOperator, internal},
 		{"limits", phase.Started, (*session).recheckBandwidth, internal},
+		{"tuning", phase.Started, (*session).reviewTuning, internal},
 		{"duplicates", phase.Compared, (*session).reportDuplicates, internal},
 		{"overlaps", phase.Compared, (*session).reportOverlaps, internal},
 		{"announce", phase.Started, (*session).announce, internal},
@@ -151,6 +152,11 @@ func (s *session) followOperator(ctx context.Context, _ cell.Health) error {
 
 func (s *session) recheckBandwidth(ctx context.Context, _ cell.Health) error {
 	s.Bandwidth.Run(ctx)
+	return nil
+}
+
+func (s *session) reviewTuning(ctx context.Context, _ cell.Health) error {
+	s.Leftovers.Run(ctx)
 	return nil
 }
 

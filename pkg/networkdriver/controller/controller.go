@@ -42,6 +42,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/bandwidth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/nic/tuning"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -108,6 +109,8 @@ type Session struct {
 	Metadata     *metadata.Files
 	NRI          *nri.Plugin
 	Kubelet      *dra.Driver
+	// Leftovers is the tuning that releases could not restore.
+	Leftovers tuning.Leftovers
 	// Tester is nil until the prepared devices are known.
 	Tester atomic.Pointer[devicecheck.Tester]
 

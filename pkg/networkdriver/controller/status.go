@@ -181,6 +181,9 @@ func (c *Controller) view(watch *statedb.WatchSet) nodestatus.View {
 	unlimited, unlimitedChanged := c.session.Bandwidth.Problems()
 	watch.Add(unlimitedChanged)
 	v.Add(unlimited)
+	untuned, untunedChanged := c.session.Leftovers.Problems()
+	watch.Add(untunedChanged)
+	v.Add(untuned)
 
 	for _, device := range slices.Sorted(maps.Keys(reasons)) {
 		v.Degraded = append(v.Degraded, nodestatus.Problem{Reason: nodestatus.ReasonQuarantined, Message: fmt.Sprintf("device %s: %s", device, reasons[device])})

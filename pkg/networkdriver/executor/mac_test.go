@@ -108,3 +108,15 @@ func TestOnlyOrdinaryPodKeepsMACOfVF(t *testing.T) {
 		require.Equal(t, keeps, e.configForSnapshot(t.Context(), row).KeepsMAC, pod)
 	}
 }
+
+func TestOnlyOrdinaryPodKeepsSettings(t *testing.T) {
+	e := &Executor{deps: Dependencies{WasUnprivileged: func(pod kubetypes.UID) bool { return pod == "ordinary" }}}
+	require.True(t, e.configForRelease(&tables.DRAAllocation{PodUID: "ordinary"}).KeepsSettings)
+	for name, row := range map[string]*tables.DRAAllocation{
+		"NET_ADMIN":  {PodUID: "router"},
+		"rebind":     {PodUID: "ordinary", IndexBeforeRebind: 7},
+		"CNI plugin": {PodUID: "ordinary", Config: types.DeviceConfig{AllocateOnly: true}},
+	} {
+		require.False(t, e.configForRelease(row).KeepsSettings, name)
+	}
+}

@@ -179,7 +179,7 @@ func (e *Executor) freeAndForget(ctx context.Context, row *tables.DRAAllocation)
 			return problem.InStage("free", err)
 		}
 	}
-	if err := e.deps.Devices.ReleaseDevice(ctx, row.PreparedDevice, row.Config); err != nil {
+	if err := e.deps.Devices.ReleaseDevice(ctx, row.PreparedDevice, e.configForRelease(row)); err != nil {
 		return problem.InStage("free", err)
 	}
 	crashpoint.Here(crashpoint.FreeAfter)
@@ -187,6 +187,15 @@ func (e *Executor) freeAndForget(ctx context.Context, row *tables.DRAAllocation)
 	err = problem.InStage("journal", e.deps.Journal.Remove(row))
 	crashpoint.Here(crashpoint.Forgotten)
 	return err
+}
+
+// configForRelease returns the row's configuration, and tells the device whether its ethtool settings need a restore. A
+// CNI plugin may change them for any pod.
+func (e *Executor) configForRelease(row *tables.DRAAllocation) types.DeviceConfig {
+	config := row.Config
+	config.KeepsSettings = row.IndexBeforeRebind == 0 && !config.AllocateOnly &&
+		e.deps.WasUnprivileged != nil && e.deps.WasUnprivileged(row.PodUID)
+	return config
 }
 
 // RetryRelease makes one attempt to release the claim's Releasing devices. Kubelet does not always repeat a failed

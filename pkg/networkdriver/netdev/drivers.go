@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/vfio"
 )
 
@@ -80,5 +81,5 @@ func (d *Device) restoreWithDriver(ctx context.Context, restoreLink device.Resto
 	if err != nil {
 		return err
 	}
-	return d.restore(ctx)
+	return d.restore(ctx, types.DeviceConfig{}) // The new interface has lost every setting.
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/nic/tuning"
 )
 
 // Free implements [device.Device]. It restores the configuration of a NIC that has returned to the host.
@@ -26,7 +28,7 @@ func (d *Device) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLi
 	case d.needsItsDriver():
 		err = d.restoreWithDriver(ctx, restoreLink)
 	default:
-		err = d.restore(ctx)
+		err = d.restore(ctx, cfg)
 	}
 	if err == nil {
 		_, err = device.UniqueRDMADevice(d.manager.rdmaNames, d.Addr, "", d.rdma, cfg)
@@ -44,7 +46,7 @@ func (d *Device) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLi
 	return nil
 }
 
-func (d *Device) restore(ctx context.Context) error {
+func (d *Device) restore(ctx context.Context, cfg types.DeviceConfig) error {
 	log := d.manager.log.With("device", d.name(), "interface", d.Original.Link.Name)
 	host, link, err := d.onHost()
 	if err != nil {
@@ -60,5 +62,31 @@ func (d *Device) restore(ctx context.Context) error {
 		log.Warn("The original addresses, routes and settings of a NIC are unknown; if they are missing, reconfigure the NIC on the node")
 		return nil
 	}
-	return d.manager.linkConfigs(host).Restore(ctx, link, own.config(), own.Settings)
+	settings := device.SettingsToRestore(own.Settings, cfg)
+	untuned, err := d.manager.linkConfigs(host).Restore(ctx, link, own.config(), settings)
+	if untuned != nil && err == nil {
+		log.Warn("A NIC is released without its original tuning", "error", untuned)
+		_, want := settings.SplitTuning()
+		d.manager.node.Leftovers.Add(tuning.Leftover{
+			Manager: Type.String(), Device: d.name(), Interface: link.Attrs().Name, Want: want, Cause: untuned,
+			Read: d.readSettings,
+		})
+	}
+	return err
+}
+
+// readSettings implements [tuning.Leftover.Read].
+func (d *Device) readSettings() (nic.Settings, error) {
+	if isInstalled, err := d.isInstalled(); !isInstalled && err == nil {
+		return nil, tuning.ErrGone
+	}
+	host, link, err := d.beforeRebind().onHost() // A later claim may have rebound the driver.
+	if err != nil {
+		return nil, err
+	}
+	defer host.Close()
+	if link == nil {
+		return nil, nil
+	}
+	return host.Settings(link)
 }

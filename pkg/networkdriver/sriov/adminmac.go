@@ -22,6 +22,27 @@ import (
 // the driver is bound, so the agent changes the address while the VF has no driver. The exceptions are the spoof check
 // and the pin (macfilters.go), for which the entry only has to match the address that the interface already has.
 
+// pinOrClearMAC pins the address of a VF or clears its entry, if its claim needs that. The interface goes down first, because
+// an open one would ask for its address after the reset that follows, and the PF would copy it.
+func (m *Manager) pinOrClearMAC(ctx context.Context, vf *virtFn, d *Device) error {
+	if vf.netdev == nil || !d.onlyPinsMAC() && !d.Original.ClearedMAC {
+		return nil
+	}
+	return m.whileDown(ctx, vf, true, func() (err error) {
+		if d.Original.ClearedMAC {
+			err = m.clearAdminMAC(ctx, vf, d)
+		} else {
+			err = m.pinAdminMAC(ctx, vf, d.Original.AssignedMAC)
+		}
+		if err == nil {
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+		defer cancel()
+		return errors.Join(err, m.restoreAdminMAC(ctx, vf, d, types.DeviceConfig{}, ""))
+	})
+}
+
 // macToAssign returns the value for [Original.AssignedMAC] of a device whose interface has just been read. found is the
 // VF's entry.
 func (m *Manager) macToAssign(vf *virtFn, d *Device, cfg types.DeviceConfig, found VFSettings) string {
@@ -83,9 +104,10 @@ func (m *Manager) pinAdminMAC(ctx context.Context, vf *virtFn, mac string) error
 		if !vf.pf.mirrorsMAC() {
 			return nil
 		}
-		// The entry may be only a copy, and ice ignores a request that does not change the address (ice_set_vf_mac).
-		if err := m.setAdminMAC(ctx, vf, ""); err != nil {
-			return err
+		if nicdriver.IgnoresSameVFAddress(vf.pf.driver) { // The entry may be only a copy.
+			if err := m.setAdminMAC(ctx, vf, ""); err != nil {
+				return err
+			}
 		}
 	}
 	return m.setAdminMAC(ctx, vf, mac)
@@ -102,20 +124,23 @@ func (m *Manager) macBeforeRebind(ctx context.Context, vf *virtFn, d *Device) (m
 		return "", false, err
 	}
 	was := d.Original
-	if vf.pf.mirrorsMAC() && was.VF.MAC != "" && was.VF.MAC == was.Link.MAC && !d.hadFixedMAC() {
-		// The entry was probably a copy of the interface's address. A fixed address would stop later pods from changing
-		// their MAC address, so clear the entry. The PF copies the address again when the interface is restored.
-		return "", true, nil
-	}
 	return was.VF.MAC, table[vf.id].MAC != was.VF.MAC, nil
 }
 
-// restoreAdminMAC restores the administrative MAC address of a VF whose interface is already restored. If the PF
-// mirrors the interface's address, an entry that is empty or is a copy of that address stays unchanged, because setting
-// an address would stop the VF from choosing its own. That does not hold for an address that was fixed.
-func (m *Manager) restoreAdminMAC(ctx context.Context, vf *virtFn, now string, d *Device) error {
+// restoreAdminMAC restores the administrative MAC address of a VF whose interface is already restored. now is the
+// address in its entry. If the PF mirrors the interface's address, an entry that is empty or is a copy of that address
+// stays unchanged, because setting an address would stop the VF from choosing its own. That does not hold for an address
+// that may have been fixed, unless a CNI plugin is in charge of it.
+func (m *Manager) restoreAdminMAC(ctx context.Context, vf *virtFn, d *Device, cfg types.DeviceConfig, now string) error {
 	was := d.Original
-	if now == was.VF.MAC || vf.pf.mirrorsMAC() && !d.hadFixedMAC() && (now == "" || now == was.Link.MAC) {
+	switch {
+	case was.ClearedMAC:
+		return m.pinAdminMAC(ctx, vf, was.VF.MAC)
+	case d.onlyPinsMAC():
+		return m.unpinMAC(ctx, vf, d)
+	case now == was.VF.MAC:
+		return nil
+	case vf.pf.mirrorsMAC() && (now == "" || now == was.Link.MAC) && (cfg.AllocateOnly || !d.mayHaveFixedMAC()):
 		return nil
 	}
 	err := m.setAdminMAC(ctx, vf, was.VF.MAC)

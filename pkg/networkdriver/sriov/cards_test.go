@@ -295,7 +295,8 @@ func TestVFIOPinsMAC(t *testing.T) {
 			require.Error(t, m.ChooseMAC(0, adminsMAC))
 			require.Equal(t, mac, m.Entry(0).MAC)
 			require.NoError(t, m.release(t.Context(), d, onVFIO(0)))
-			require.NoError(t, m.ChooseMAC(0, adminsMAC))
+			m.claim(t, 0, types.DeviceConfig{})
+			require.NoError(t, m.ChooseMAC(0, adminsMAC), "a later pod with the right can choose its address")
 		})
 	}
 }

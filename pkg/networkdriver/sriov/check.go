@@ -81,6 +81,9 @@ func (t *vfTable) checkEntry(d *Device, cfg types.DeviceConfig) error {
 		return errInReset
 	}
 	now := t.settings[d.VFID]
+	if d.HiddenVLANProtocol {
+		now = now.withProtocolOf(cfg)
+	}
 	want := d.expected(d.settingsFor(cfg, t.pf, now))
 	if trust := want.Rights.Trust; trust != nil && *trust && t.pf.mirrorsMAC() {
 		want.MAC = "" // a trusted VF may change its MAC address

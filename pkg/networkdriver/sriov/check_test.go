@@ -93,7 +93,7 @@ func TestVFRecreated(t *testing.T) {
 	node.kernel.vfs[pf][0] = VFSettings{MAC: l.MAC}
 	recreated, err := devicetest.From(p.Device.Setup(t.Context(), p.Config))
 	require.NoError(t, err)
-	require.Equal(t, VFSettings{VLAN: 5, MAC: l.MAC}, node.kernel.vfs[pf][0])
+	require.Equal(t, VFSettings{VLAN: 5}, node.kernel.vfs[pf][0], "the pod may still choose its address")
 	require.Contains(t, log.String(), "A VF was recreated while it was prepared")
 	require.Empty(t, p.Device.HostState().MAC, "the former address is not for the new VF")
 	want := p.Device.HostState()

@@ -48,6 +48,8 @@ type Device struct {
 	PolicyRouted bool `json:"policyRouted,omitempty"`
 	// Rates are the rates that the PF applied, if it rounded the requested ones. Otherwise, the field is nil.
 	Rates *Rates `json:"rates,omitempty"`
+	// HiddenVLANProtocol is true if the PF has accepted 802.1ad for the VF, but does not report it.
+	HiddenVLANProtocol bool `json:"hiddenVLANProtocol,omitempty"`
 	// LinkSpeed is the highest speed in Mbit/s that the PF's link has had since the agent started, or 0 if unknown. It
 	// is not stored.
 	LinkSpeed int `json:"-"`
@@ -98,6 +100,8 @@ type Original struct {
 	// AssignedMAC is the MAC address that the PF assigns to the VF during the claim. The VF's driver is rebound to adopt
 	// the address, and again at release, unless the address is only pinned (see [Device.onlyPinsMAC]).
 	AssignedMAC string `json:"assignedMAC,omitempty"`
+	// ClearedMAC is true if the entry's address is cleared during the claim, and set again at release (see fixedmac.go).
+	ClearedMAC bool `json:"clearedMAC,omitempty"`
 	// VF is the VF's entry in the PF's VF table.
 	VF VFSettings `json:"vf"`
 	// TrafficClass is the result of [device.Info.ReadTrafficClass].
@@ -112,8 +116,6 @@ type Original struct {
 	Rights types.VFRights `json:"-"`
 	// ignoresRouters is true if the interface had accept_ra 0, which a move resets. Only the journal stores it.
 	ignoresRouters bool
-	// isMACFixed is true if the PF had set the interface's own address (see fixedmac.go). Only the journal stores it.
-	isMACFixed bool
 	// staysTrusted is true if the VF has an assigned address, but keeps the trust that it was found with. Only the
 	// journal stores it.
 	staysTrusted bool
@@ -275,6 +277,7 @@ func (d *Device) Merge(prepared types.Device) types.Device {
 	merged := *p
 	merged.Original = nil
 	merged.Rates = nil
+	merged.HiddenVLANProtocol = false
 	merged.manager = d.manager
 	merged.LinkSpeed = d.LinkSpeed
 	merged.pfMTU = d.pfMTU

@@ -8,13 +8,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
+	"github.com/cilium/networkdriver/pkg/nic/tuning"
 	"github.com/cilium/networkdriver/pkg/nic/vfio"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -24,9 +24,8 @@ type Drivers struct {
 	// own is for managers that share no such state with other kinds of device.
 	own       vfio.Node
 	originals vfio.Originals[Device]
-	// fixedMACs has the PCI addresses of the VFs in which an unfinished Setup has found a fixed MAC address. The release
-	// after a failed Setup has only the snapshot, which is older.
-	fixedMACs sync.Map
+	// leftovers takes the tuning that a release could not restore. It may be nil.
+	leftovers *tuning.Leftovers
 }
 
 func (m *Manager) binder() vfio.Binder {
@@ -90,7 +89,14 @@ func (m *Manager) adoptAssignedMAC(ctx context.Context, vf *virtFn, d *Device) e
 		return err
 	}
 	err = m.kernel.Restore(l.index, device.IdleState(d))
-	return errors.Join(err, m.kernel.RestoreSettings(l.index, d.Original.Settings))
+	required, tuned := d.Original.Settings.SplitTuning()
+	if err := errors.Join(err, m.kernel.RestoreSettings(l.index, required)); err != nil {
+		return err
+	}
+	if err := m.kernel.RestoreSettings(l.index, tuned); err != nil {
+		m.log.Warn("A VF goes to its pod without the host's tuning", "device", d.name(), "error", err)
+	}
+	return nil
 }
 
 // bindRequestedDriver binds the requested userspace driver to the prepared VF, which is already in its VLAN. It returns

@@ -181,8 +181,7 @@ func TestDriver(t *testing.T) {
 	require.Equal(t, d.Info().Attributes(), devices[vf0].Info().Attributes())
 }
 
-// If the VF table mirrored the interface, the address that Setup set is cleared, so that later pods can choose their
-// own.
+// If the VF table showed the interface's address, an administrator may have fixed it.
 func TestDriverOfFollowedVF(t *testing.T) {
 	node := newVFIONode(t)
 	_, d, pf := rebindable(t, node)
@@ -194,7 +193,8 @@ func TestDriverOfFollowedVF(t *testing.T) {
 	dev, err := devicetest.From(found.Setup(t.Context(), onVFIO(1001)))
 	require.NoError(t, err)
 	require.NoError(t, node.release(t.Context(), dev, onVFIO(1001)))
-	require.Contains(t, node.kernel.changes, "vf 0 mac ")
+	require.NotContains(t, node.kernel.changes, "vf 0 mac ")
+	require.Equal(t, vf.MAC, node.kernel.vfs[pf][0].MAC)
 }
 
 // A userspace driver may change the MAC address of a trusted VF. The PF's original entry is restored afterwards.

@@ -45,7 +45,6 @@ type journalData struct {
 	Minors         []int          `json:"minors,omitempty"`
 	NoOverride     bool           `json:"noOverride,omitempty"`
 	IgnoresRouters bool           `json:"ignoresRouters,omitempty"`
-	FixedMAC       bool           `json:"fixedMAC,omitempty"`
 	StaysTrusted   bool           `json:"staysTrusted,omitempty"`
 }
 
@@ -66,7 +65,6 @@ func (d *Device) Encode(to device.Store) ([]byte, error) {
 		n.NoOverride = d.Original.NoOverride
 		n.Addresses = d.Original.Addresses
 		n.IgnoresRouters = d.Original.ignoresRouters
-		n.FixedMAC = d.Original.isMACFixed
 		n.StaysTrusted = d.Original.staysTrusted
 		if d.rdma.Soft {
 			n.SoftRDMA = d.rdma.Name
@@ -102,7 +100,6 @@ func (d *Device) withJournalData(data []byte) (types.Device, error) {
 	original.NoOverride = n.NoOverride
 	original.Addresses = n.Addresses
 	original.ignoresRouters = n.IgnoresRouters
-	original.isMACFixed = n.FixedMAC
 	original.staysTrusted = n.StaysTrusted
 	if n.SoftRDMA != "" {
 		complete.rdma = rdma.Device{Name: n.SoftRDMA, Soft: true}

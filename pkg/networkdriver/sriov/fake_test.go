@@ -336,7 +336,10 @@ func (k *fakeKernel) RestoreSettings(index int, want nic.Settings) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.restoreErr == nil {
-		k.settings[index] = maps.Clone(want)
+		now := nic.Settings{}
+		maps.Copy(now, k.settings[index])
+		maps.Copy(now, want)
+		k.settings[index] = now
 	}
 	return k.restoreErr
 }

@@ -14,28 +14,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/cardmodel"
 )
 
 const claimsMAC = "02:bb:00:00:00:01"
-
-// refusingKernel refuses a MAC address as igbvf does, with an error that can also mean that the PF does not answer.
-type refusingKernel struct {
-	modelKernel
-	isPFSilent bool
-}
-
-func (k refusingKernel) Restore(index int, want nic.State) error {
-	if now, _ := k.Link(index); k.isPFSilent && now.MAC != want.MAC {
-		return unix.EADDRNOTAVAIL
-	}
-	err := k.modelKernel.Restore(index, want)
-	if errors.Is(err, unix.EACCES) {
-		return unix.EADDRNOTAVAIL
-	}
-	return err
-}
 
 // showOwnMAC makes the VF table show the address of the first VF's interface, either as a fixed address or as a copy.
 func (m *model) showOwnMAC(t *testing.T, isFixed bool) {
@@ -48,36 +30,104 @@ func (m *model) showOwnMAC(t *testing.T, isFixed bool) {
 	require.Equal(t, isFixed, m.Entry(0).Pinned)
 }
 
-func TestMACIsFixedAfterClaimOnlyIfItWasBefore(t *testing.T) {
-	for name, cfg := range map[string]types.DeviceConfig{
-		"pin": {KeepsMAC: true}, "mac": {MAC: claimsMAC}, "vfio-pci": onVFIO(0),
-	} {
-		for found, isFixed := range map[string]bool{"fixed": true, "a copy": false} {
-			t.Run(name+"/"+found, func(t *testing.T) {
-				onCardsThatPin(t, func(t *testing.T, m *model) {
-					m.showOwnMAC(t, isFixed)
-					before := m.Node.State(0)
-					if m.Card.VFDriver != "iavf" {
-						m.manager.kernel = refusingKernel{modelKernel: m.kernel}
-					}
-					d := m.restart(t, m.claim(t, 0, cfg), device.Journal)
-					require.True(t, m.Entry(0).Pinned)
-					require.NoError(t, m.release(t.Context(), d, cfg))
-					require.Equal(t, before, m.Node.State(0))
-				})
+// onFixedAndCopiedMAC runs a test on each card that pins, for both origins of an address in the VF table.
+func onFixedAndCopiedMAC(t *testing.T, test func(t *testing.T, m *model, mac string)) {
+	for origin, isFixed := range map[string]bool{"fixed": true, "a copy": false} {
+		t.Run(origin, func(t *testing.T) {
+			onCardsThatPin(t, func(t *testing.T, m *model) {
+				m.showOwnMAC(t, isFixed)
+				test(t, m, m.LinkOf(0).MAC)
 			})
-		}
+		})
 	}
 }
 
-func TestSilentPFIsNotTakenForFixedMAC(t *testing.T) {
-	onCard(t, cardmodel.IGB(), func(t *testing.T, m *model) {
-		m.showOwnMAC(t, false)
-		before := m.Node.State(0)
-		cfg := types.DeviceConfig{KeepsMAC: true}
-		m.manager.kernel = refusingKernel{modelKernel: m.kernel, isPFSilent: true}
+func (m *model) requireFixed(t *testing.T, mac string) {
+	t.Helper()
+	require.Equal(t, mac, m.LinkOf(0).MAC)
+	require.Equal(t, mac, m.Entry(0).MAC)
+	require.True(t, m.Entry(0).Pinned)
+}
+
+func (m *model) runDefaultPod(t *testing.T) {
+	require.NoError(t, m.release(t.Context(), m.claim(t, 0, defaultPod()), defaultPod()))
+}
+
+func TestReleaseLeavesPossiblyFixedMAC(t *testing.T) {
+	for name, cfg := range map[string]types.DeviceConfig{
+		"pin": defaultPod(), "mac": {MAC: claimsMAC}, "vfio-pci": onVFIO(0),
+	} {
+		t.Run(name, func(t *testing.T) {
+			onFixedAndCopiedMAC(t, func(t *testing.T, m *model, mac string) {
+				d := m.restart(t, m.claim(t, 0, cfg), device.Journal)
+				require.True(t, m.Entry(0).Pinned)
+				require.NoError(t, m.release(t.Context(), d, cfg))
+				m.requireFixed(t, mac)
+			})
+		})
+	}
+}
+
+func TestPodGetsAnotherMACAfterDefaultPod(t *testing.T) {
+	onFixedAndCopiedMAC(t, func(t *testing.T, m *model, mac string) {
+		m.runDefaultPod(t)
+		m.requireFixed(t, mac)
+		cfg := types.DeviceConfig{MAC: claimsMAC, MACIsDerived: true}
 		d := m.restart(t, m.claim(t, 0, cfg), device.Journal)
-		require.NoError(t, m.release(t.Context(), d, cfg))
+		require.Equal(t, claimsMAC, m.LinkOf(0).MAC)
+		require.NoError(t, m.release(t.Context(), d, types.DeviceConfig{}))
+		m.requireFixed(t, mac)
+	})
+}
+
+func TestPodMayChangeMACAfterDefaultPod(t *testing.T) {
+	spoofing := inNetwork(types.Network{AllowSpoofing: true})
+	spoofing.KeepsMAC = true
+	for name, cfg := range map[string]types.DeviceConfig{"NET_ADMIN": {}, "allowSpoofing": spoofing} {
+		t.Run(name, func(t *testing.T) {
+			onFixedAndCopiedMAC(t, func(t *testing.T, m *model, mac string) {
+				m.runDefaultPod(t)
+				require.Error(t, m.ChooseMAC(0, claimsMAC))
+				peer := m.claim(t, 1, types.DeviceConfig{})
+				d := m.restart(t, m.claim(t, 0, cfg), device.ClaimStatus) // The journal is lost.
+				require.NoError(t, m.Send(t.Context(), peer, cfg, d), "the VF still gets its own frames")
+				require.NoError(t, m.ChooseMAC(0, claimsMAC))
+				require.NoError(t, m.drift(t, d, cfg))
+				require.NoError(t, m.release(t.Context(), d, cfg))
+				m.requireFixed(t, mac)
+			})
+		})
+	}
+}
+
+// Release 0.13.0 stored the result of its experiment, and cleared no entry.
+func TestFixedMACOfEarlierRelease(t *testing.T) {
+	for name, cfg := range map[string]types.DeviceConfig{"pin": defaultPod(), "mac": {MAC: claimsMAC}} {
+		t.Run(name, func(t *testing.T) {
+			onCardsThatPin(t, func(t *testing.T, m *model) {
+				m.showOwnMAC(t, true)
+				before := m.Node.State(0)
+				data, err := m.claim(t, 0, cfg).Encode(device.Journal)
+				require.NoError(t, err)
+				require.NotContains(t, string(data), "clearedMAC")
+				m.start(Params{Owners: m.manager.owners})
+				d, err := m.manager.Decode(append([]byte(`{"fixedMAC":true,`), data[1:]...), device.Journal)
+				require.NoError(t, err)
+				require.NoError(t, m.release(t.Context(), device.From(d), cfg))
+				require.Equal(t, before, m.Node.State(0))
+			})
+		})
+	}
+}
+
+// The executor releases nothing after such a failure.
+func TestFailedPinKeepsFixedMAC(t *testing.T) {
+	onCard(t, cardmodel.ICE(), func(t *testing.T, m *model) {
+		m.showOwnMAC(t, true)
+		before := m.Node.State(0)
+		m.manager.kernel = pinRefusingKernel{m.kernel, new(1)}
+		_, err := m.vf(t, 0).Setup(t.Context(), defaultPod())
+		require.ErrorIs(t, err, unix.EIO)
 		require.Equal(t, before, m.Node.State(0))
 	})
 }

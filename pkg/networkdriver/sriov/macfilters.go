@@ -12,7 +12,6 @@ package sriov
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"k8s.io/utils/ptr"
 
@@ -45,28 +44,16 @@ func (d *Device) onlyPinsMAC() bool {
 	return o.AssignedMAC != "" && o.AssignedMAC == o.Link.MAC && !o.Rebound && nicdriver.MirrorsVFAddress(d.pfDriver)
 }
 
-// unpinMAC lets the VF choose its address again.
+// unpinMAC restores the entry's address after a pin.
 func (m *Manager) unpinMAC(ctx context.Context, vf *virtFn, d *Device) error {
 	mac, changed, err := m.macBeforeRebind(ctx, vf, d)
-	if err != nil || !changed {
+	switch {
+	case err != nil || !changed:
 		return err
+	case mac == "":
+		return m.clearAdminMAC(ctx, vf, d)
 	}
-	if err := m.setAdminMAC(ctx, vf, mac); err != nil || mac != "" || vf.pf.driver != "igb" || vf.netdev == nil {
-		return err
-	}
-	// igb has now dropped the filter for the interface's own address, and igbvf_open does not request it. Only a change
-	// of address does, and some kernels skip a change to the same address.
-	l, err := m.hostLink(ctx, vf.addr)
-	if err != nil {
-		return err
-	}
-	l.MAC = randomMAC()
-	_ = m.kernel.Restore(l.index, l.State) // A PF that refuses has been reset, and the VF then requests all filters again.
-	l.MAC = d.Original.Link.MAC
-	if err := m.kernel.Restore(l.index, l.State); err != nil {
-		return fmt.Errorf("restore the MAC address of its interface %s: %w", l.Name, err)
-	}
-	return nil
+	return m.setAdminMAC(ctx, vf, mac)
 }
 
 // Overhears returns how a pod with NET_RAW can get other hosts' frames through the prepared VF, and the fix. It returns

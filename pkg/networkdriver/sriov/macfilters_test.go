@@ -30,7 +30,7 @@ func overhears(d device.Device, cfg types.DeviceConfig) string { return d.(*Devi
 
 func TestPinRefusesMACFilters(t *testing.T) {
 	onCardsThatPin(t, func(t *testing.T, m *model) {
-		require.NoError(t, m.kernel.SetUp(m.LinkOf(0).Index)) // The table now has a copy of the address.
+		m.showOwnMAC(t, true)
 		before := m.Node.State(0)
 		index := m.LinkOf(0).Index
 		var took [2]time.Duration
@@ -110,10 +110,15 @@ func TestClaimSaysWhereNoPinHelps(t *testing.T) {
 	})
 }
 
-type pinRefusingKernel struct{ modelKernel }
+// pinRefusingKernel fails the given number of requests to set an address.
+type pinRefusingKernel struct {
+	modelKernel
+	refusals *int
+}
 
 func (k pinRefusingKernel) SetVFMAC(pf, vf int, mac string) error {
-	if mac != "" {
+	if mac != "" && *k.refusals > 0 {
+		*k.refusals--
 		return unix.EIO
 	}
 	return k.modelKernel.SetVFMAC(pf, vf, mac)
@@ -123,7 +128,7 @@ func TestFailedPinIsUndone(t *testing.T) {
 	onCard(t, cardmodel.IGB(), func(t *testing.T, m *model) {
 		require.NoError(t, m.ChooseMAC(0, m.LinkOf(0).MAC))
 		before := m.Node.State(0)
-		m.manager.kernel = pinRefusingKernel{m.kernel}
+		m.manager.kernel = pinRefusingKernel{m.kernel, new(2)}
 		_, err := devicetest.From(m.vf(t, 0).Setup(t.Context(), types.DeviceConfig{KeepsMAC: true, Vlan: new(5)}))
 		require.ErrorIs(t, err, unix.EIO)
 		require.Equal(t, before, m.Node.State(0))

@@ -5,6 +5,7 @@ package sriov
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -46,7 +47,9 @@ func TestDerivedMACSurvivesRollback(t *testing.T) {
 
 			link := m.LinkOf(0)
 			link.MAC = ownMAC
-			require.NoError(t, m.SetLink(link))
+			_ = m.SetLink(link) // iavf fails, and then takes the address.
+			time.Sleep(settleTime)
+			require.Equal(t, ownMAC, m.LinkOf(0).MAC)
 			require.NoError(t, m.release(t.Context(), d, cfg))
 			require.Equal(t, before, m.Node.State(0))
 		})

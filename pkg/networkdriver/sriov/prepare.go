@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 )
 
 // Setup implements [device.Device]. It takes ownership of the VF on the node, and sets the requested VLAN or clears
@@ -90,13 +91,12 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 			prepared.MAC = cmp.Or(found.MAC, prepared.Original.LentMAC)
 			prepared.Original.Link.MAC = found.MAC
 		}
+		prepared.Original.ClearedMAC = prepared.Original.ClearedMAC && prepared.mayHaveFixedMAC()
 		m.log.Warn("A VF was recreated while it was prepared; it keeps its new MAC address when it is released", "device", device.PCIName(vf.addr),
 			"pf", vf.pf.ifName, "vf", vf.id, "mac", prepared.MAC, "before", d.MAC)
 	}
-	if first {
-		if err := m.noteFixedMAC(ctx, vf, prepared, found); err != nil {
-			return nil, err
-		}
+	if prepared.HiddenVLANProtocol && !first && !recreated {
+		found = found.withProtocolOf(cfg)
 	}
 	want := prepared.settingsFor(cfg, vf.pf, found)
 	bind := m.mustBind(vf, prepared, cfg)
@@ -125,26 +125,39 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 	}
 	back := found
 	back.Rights = found.Rights.Of(want.Rights)
-	if prepared.onlyPinsMAC() {
-		back.MAC = "" // Setting a copy of the interface's address would pin it.
+	if want.MAC == "" {
+		back.MAC = "" // These steps have not changed it.
 	}
 	undo := func(now VFSettings) error { return m.changeAll(ctx, vf, now, back) }
 	prepared, err = m.withRates(ctx, vf, prepared, want, undo)
 	if err != nil {
 		return nil, err
 	}
-	if (first || recreated) && prepared.onlyPinsMAC() && vf.netdev != nil && !prepared.hadFixedMAC() {
-		if err := m.pinAdminMAC(ctx, vf, prepared.Original.AssignedMAC); err != nil {
-			return nil, errors.Join(err, undo(want), m.unpinMAC(ctx, vf, prepared))
-		}
+	prepared.HiddenVLANProtocol, err = m.hidesProtocol(ctx, vf, want)
+	if err != nil {
+		return nil, errors.Join(err, undo(want))
 	}
-	return m.withFixedMAC(prepared), nil
+	if !first && !recreated {
+		return prepared, nil
+	}
+	if err := m.pinOrClearMAC(ctx, vf, prepared); err != nil {
+		err = errors.Join(err, undo(want))
+		if prepared.Original.Link.Up {
+			err = errors.Join(err, m.setUp(context.WithoutCancel(ctx), vf.addr))
+		}
+		return nil, err
+	}
+	if nicdriver.ResetsVFs(vf.pf.driver) {
+		// The reset is better spent here than in the attach, which also waits for it and reports a lasting one.
+		_, _ = m.awaitEntry(ctx, vf)
+	}
+	return prepared, nil
 }
 
-// whileDown runs the function change. If the VLAN is going to change, whileDown first sets the VF's interface down, so
-// that the host does not talk to the claim's VLAN. The interface stays down unless the change fails.
-func (m *Manager) whileDown(ctx context.Context, vf *virtFn, changesVLAN bool, change func() error) error {
-	if !changesVLAN || vf.netdev == nil {
+// whileDown runs the function change. If mustBeDown is true, it first sets the VF's interface down, for example so that
+// the host does not talk to the claim's VLAN. The interface stays down unless the change fails.
+func (m *Manager) whileDown(ctx context.Context, vf *virtFn, mustBeDown bool, change func() error) error {
+	if !mustBeDown || vf.netdev == nil {
 		return change()
 	}
 	l, err := m.hostLink(ctx, vf.addr)
@@ -239,8 +252,6 @@ func (m *Manager) adoptRecreated(ctx context.Context, vf *virtFn, d *Device) (pr
 	original.Incarnation = now
 	original.Link.MAC = ""
 	original.Settings = nil
-	original.isMACFixed = false
-	m.drivers.fixedMACs.Delete(d.Addr)
 	if vf.netdev != nil {
 		l, err := m.hostLink(ctx, vf.addr)
 		if err != nil {

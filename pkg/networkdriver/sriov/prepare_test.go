@@ -304,7 +304,7 @@ func TestBusyIsRetried(t *testing.T) {
 		start := time.Now()
 		_, err = d.Setup(t.Context(), withVLAN(6))
 		require.ErrorIs(t, err, unix.EBUSY)
-		require.Less(t, time.Since(start), 5*time.Second)
+		require.Less(t, time.Since(start), 16*time.Second)
 
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()

@@ -32,6 +32,7 @@ func (d *Device) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLi
 	if err != nil {
 		return err
 	}
+	cfg.KeepsSettings = cfg.KeepsSettings && !isNewLink
 	return restored.restoreState(ctx, cfg)
 }
 
@@ -41,6 +42,7 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 	if d.Original == nil {
 		return nil
 	}
+	required, tuned := device.SettingsToRestore(d.Original.Settings, cfg).SplitTuning()
 	var err error
 	if d.changesVLAN(cfg) { // Revoke would take an address from that VLAN for the node's own.
 		d = d.withoutLearned()
@@ -51,13 +53,13 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 		err = d.manager.binder().Revoke(ctx, d.Addr, d.Original.NoOverride, d.manager.hostNetwork)
 	}
 	if err == nil {
-		err = errors.Join(d.manager.restoreInterface(ctx, d), d.manager.restorePFSettings(ctx, d, cfg))
+		err = errors.Join(d.manager.restoreInterface(ctx, d, required), d.manager.restorePFSettings(ctx, d, cfg))
 	}
 	if err == nil && d.changesVLAN(cfg) { // A manager may have got a lease just before the VF left the VLAN.
 		var replugged bool
 		replugged, err = d.manager.removeHostFromVLAN(ctx, d)
 		if err == nil && replugged { // A replug resets sysctls.
-			err = d.manager.restoreInterface(ctx, d)
+			err = d.manager.restoreInterface(ctx, d, required)
 		}
 	}
 	if err == nil && d.Original.Link.Up {
@@ -70,13 +72,15 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 		err = d.Info().RestoreTrafficClass(cfg, d.Original.TrafficClass)
 	}
 	if err == nil {
+		err = d.manager.restoreTuning(ctx, d, tuned)
+	}
+	if err == nil {
 		err = d.manager.owners.GiveUp(d.ownerKey())
 	}
 	if err != nil {
 		return fmt.Errorf("free VF %s: %w", d.Addr, err)
 	}
 	d.manager.drivers.originals.Forget(d.Addr)
-	d.manager.drivers.fixedMACs.Delete(d.Addr)
 	d.manager.binder().DropMinors(d.Addr) // the VF's journal entry may have been decoded again in the meantime
 	return nil
 }
@@ -102,9 +106,8 @@ func (m *Manager) setUp(ctx context.Context, addr string) error {
 	return nil
 }
 
-// restoreInterface restores the ethtool settings and addresses of the VF's interface on the host. There is nothing to
-// restore if the interface is gone or the VF was recreated.
-func (m *Manager) restoreInterface(ctx context.Context, d *Device) error {
+// restoreInterface restores the given ethtool settings and the addresses of the VF's interface on the host.
+func (m *Manager) restoreInterface(ctx context.Context, d *Device, settings nic.Settings) error {
 	if d.Original.Settings == nil && len(d.Original.Addresses.Addresses) == 0 {
 		if d.Original.Link.Name != "" {
 			m.log.Warn("A VF keeps the ethtool settings of a pod because its original settings are unknown; rebind the VF's driver to reset them",
@@ -112,18 +115,8 @@ func (m *Manager) restoreInterface(ctx context.Context, d *Device) error {
 		}
 		return nil
 	}
-	dev, err := m.sysfs.netdev(d.Addr)
-	switch {
-	case errors.Is(err, errGone), err == nil && dev == nil:
-		return nil
-	case err != nil:
-		return err
-	}
-	if now, err := m.sysfs.incarnation(d.Addr); err != nil || d.predates(now) {
-		return err
-	}
-	l, err := m.hostLink(ctx, d.Addr)
-	if err != nil {
+	l, err := m.ownLink(ctx, d)
+	if l == nil || err != nil {
 		return err
 	}
 	if own := d.Original.Addresses; len(own.Addresses) > 0 {
@@ -132,7 +125,23 @@ func (m *Manager) restoreInterface(ctx context.Context, d *Device) error {
 	if d.Original.ignoresRouters {
 		err = errors.Join(err, m.sysctls.ignoreRouters(l.Name))
 	}
-	return errors.Join(err, m.kernel.RestoreSettings(l.index, d.Original.Settings))
+	return errors.Join(err, m.kernel.RestoreSettings(l.index, settings))
+}
+
+// ownLink returns a prepared VF's interface, or nil if that is not on the host or the VF was recreated.
+func (m *Manager) ownLink(ctx context.Context, d *Device) (*link, error) {
+	dev, err := m.sysfs.netdev(d.Addr)
+	switch {
+	case errors.Is(err, errGone), err == nil && dev == nil:
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	if now, err := m.sysfs.incarnation(d.Addr); err != nil || d.predates(now) {
+		return nil, err
+	}
+	l, err := m.hostLink(ctx, d.Addr)
+	return &l, err
 }
 
 // restorePFSettings restores the VF's entry in the VF table. A VF that is gone has no entry left, but a VF whose PF is
@@ -159,6 +168,7 @@ func (m *Manager) restorePFSettings(ctx context.Context, d *Device, cfg types.De
 	}
 	log = log.With("pf", vf.pf.ifName, "vf", vf.id)
 	now, inTable := settings[vf.id]
+	now = now.withProtocolOf(cfg) // An interrupted Setup has not recorded whether the PF hides it.
 	was := d.Original.before(cfg)
 	if !inTable {
 		// Without a VF table, assume that only the claim changed the VF.
@@ -176,13 +186,7 @@ func (m *Manager) restorePFSettings(ctx context.Context, d *Device, cfg types.De
 	if !inTable || d.wasRecreated() {
 		return nil // a new VF keeps its own MAC address
 	}
-	if d.isProbeUnfinished() && now.MAC == d.Original.VF.MAC {
-		return m.pinAdminMAC(ctx, vf, now.MAC)
-	}
-	if d.onlyPinsMAC() {
-		return m.unpinMAC(ctx, vf, d)
-	}
-	return m.restoreAdminMAC(ctx, vf, now.MAC, d)
+	return m.restoreAdminMAC(ctx, vf, d, cfg, now.MAC)
 }
 
 // releaseWithoutPF handles a PF that has no interface on the host. If the PF has no kernel driver, its VF table is

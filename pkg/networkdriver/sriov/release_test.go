@@ -127,7 +127,7 @@ func TestReleaseFailureIsReported(t *testing.T) {
 // The ethtool settings of the VF's interface are restored to their state before Setup.
 func TestReleasePutsSettingsBack(t *testing.T) {
 	const addr = "0000:03:10.0"
-	ofPod := nic.Settings{"ring sizes": {64, 0, 0, 64}, "flow rules": {1}}
+	ofPod := nic.Settings{"ring sizes": {64, 0, 0, 64}}
 	for name, tc := range map[string]struct {
 		change func(*tree, *Device) *Device
 		back   bool
@@ -214,7 +214,7 @@ func TestReleaseRestoresPFsAddress(t *testing.T) {
 		"the pod's, none before":          {"", foreign, ""},
 		"the pod's, own before":           {own, foreign, own},
 		"the pod's, administrator's was":  {admin, foreign, admin},
-		"cleared by a reset of the VF":    {own, "", ""},
+		"cleared by a reset of the VF":    {own, "", own},
 		"administrator's is still there":  {admin, admin, admin},
 		"administrator's, VF's own is on": {admin, own, own},
 	} {

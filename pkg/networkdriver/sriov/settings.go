@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -25,6 +24,8 @@ type pfSetting struct {
 	same func(now, want VFSettings) bool
 	// set applies the wanted value, if want has one.
 	set func(k kernel, pfIndex, vf int, now, want VFSettings) error
+	// isVLAN marks the setting for the VLAN.
+	isVLAN bool
 }
 
 // macSetting is the administrative MAC address, which the PF gives to the VF's driver. If none is wanted, the interface
@@ -50,6 +51,8 @@ var pfSettings = []pfSetting{
 		},
 		same: func(now, want VFSettings) bool { return now.sameVLAN(want) },
 		set:  func(k kernel, pf, vf int, _, want VFSettings) error { return k.SetVFVLAN(pf, vf, want) },
+
+		isVLAN: true,
 	},
 	{
 		describe: func(s VFSettings) string { return "trust " + onOff(s.Rights.Trust) },
@@ -184,7 +187,7 @@ func (m *Manager) changeAll(ctx context.Context, vf *virtFn, found, want VFSetti
 }
 
 // undoTimeout limits the undo of a failed change, which runs even if the caller's context has ended.
-const undoTimeout = 10 * time.Second
+const undoTimeout = 2 * nicdriver.Timeout
 
 // settingsToRestore returns the current values of the VF settings that wanted changes. It fails if the PF does not
 // report such a setting, because the setting could not be restored.

@@ -88,6 +88,7 @@ func (m *Manager) snapshot(ctx context.Context, d *Device, cfg types.DeviceConfi
 	found := settings[vf.id]
 	prepared.Original.VF = found
 	prepared.Original.AssignedMAC = m.macToAssign(vf, prepared, cfg, found)
+	prepared.Original.ClearedMAC = prepared.needsClearedMAC(cfg, found)
 	prepared.Original.staysTrusted = prepared.Original.AssignedMAC != "" && vf.pf.mirrorsMAC() &&
 		prepared.ownsFilters(cfg) && isTrusted(cfg, found)
 	if prepared.unbinds() {

@@ -71,6 +71,11 @@ func (m *Manager) readVFTable(pf *physFn) (map[int]VFSettings, error) {
 
 // change applies one setting.
 func (m *Manager) change(ctx context.Context, vf *virtFn, s pfSetting, now, want VFSettings) error {
+	if s.isVLAN && nicdriver.IgnoresSameVFTag(vf.pf.driver) && now.sameTag(want) {
+		if err := m.change(ctx, vf, s, now, VFSettings{}); err != nil { // The PF would ignore the new protocol.
+			return err
+		}
+	}
 	err := m.askPF(ctx, vf, func() error {
 		set := func() error { return s.set(m.kernel, vf.pf.ifIndex, vf.id, now, want) }
 		if err := set(); !errors.Is(err, unix.EINVAL) {

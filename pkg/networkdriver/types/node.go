@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/nic/tuning"
 )
 
 // Node gives device managers information about the node.
@@ -42,6 +43,8 @@ type Node struct {
 	// ReserveGUIDs returns the first GUID of the block for a PF's VFs from the index firstVF on. The block is unique in
 	// the cluster, and the same in each call with the same arguments.
 	ReserveGUIDs func(ctx context.Context, from v2alpha1.GUIDRange, pfAddr string, firstVF int) (uint64, error)
+	// Leftovers takes the tuning that a release could not restore. It may be nil.
+	Leftovers *tuning.Leftovers
 	// Pools returns the currently configured pools.
 	Pools func() []v2alpha1.CiliumNetworkDriverDevicePoolConfig
 	// LastChange returns a positive number that grows whenever the host network namespace, or the pod's at the path,

@@ -105,9 +105,11 @@ func each[T any](items []T, do func(T) error) (err error) {
 }
 
 // Restore gives a link that is back on the host its configuration and its ethtool settings. It is idempotent. The error
-// is about addresses and settings. Other failures are only logged, because they must not block the release: another
-// interface may have taken over a route, the link may be down, and the kernel manages some sysctls itself.
-func (h Host) Restore(ctx context.Context, link netlink.Link, c *Config, settings nic.Settings) error {
+// is about addresses and required settings, and untuned is why the card has not taken its tuning back. Other failures
+// are only logged, because they must not block the release: another interface may have taken over a route, the link may
+// be down, and the kernel manages some sysctls itself.
+func (h Host) Restore(ctx context.Context, link netlink.Link, c *Config, settings nic.Settings) (untuned, _ error) {
+	required, tuning := settings.SplitTuning()
 	conn := h.Place.Conn
 	index := link.Attrs().Index
 	warn := func(part string, err error) {
@@ -118,19 +120,20 @@ func (h Host) Restore(ctx context.Context, link netlink.Link, c *Config, setting
 	}
 	warn("sysctls", c.RestoreSysctls(ctx, conn, link, h.Sysctls))
 	if err := c.AddAddresses(conn, link); err != nil {
-		return errors.Join(err, h.Place.RestoreSettings(link, settings))
+		return nil, errors.Join(err, h.Place.RestoreSettings(link, required))
 	}
 	warn("routes", c.AddRoutes(conn, index))
 	warn("neighbors and MAC addresses", errors.Join(c.AddNeighbors(conn, index), c.AddMACs(conn, index)))
 	// Qdiscs depend on the number of channels, and a reset of the link would delete its nexthop objects again.
-	err := h.Place.RestoreSettings(link, settings)
+	err := h.Place.RestoreSettings(link, required)
+	untuned = h.Place.RestoreSettings(link, tuning)
 	warn("qdiscs", c.addQdiscs(conn, index))
 	if len(c.Nexthops) > 0 {
 		awaitCarrier(ctx, conn, index, nexthopCarrierTimeout)
 		if ctx.Err() != nil {
-			return errors.Join(err, fmt.Errorf("wait for the carrier, which nexthop objects need: %w", ctx.Err()))
+			return untuned, errors.Join(err, fmt.Errorf("wait for the carrier, which nexthop objects need: %w", ctx.Err()))
 		}
 	}
 	warn("next hops", h.addHops(index, c))
-	return err
+	return untuned, err
 }

@@ -74,13 +74,17 @@ func MirrorsVFAddress(pfDriver string) bool {
 	return false
 }
 
+// ResetsVFs reports whether a PF driver resets a VF for a new VLAN, MAC address or trust (ice_reset_vf,
+// i40e_vc_reset_vf).
+func ResetsVFs(pfDriver string) bool { return pfDriver == "ice" || pfDriver == "i40e" }
+
 // IgnoresSameVFAddress reports whether a PF driver ignores a request to set the MAC address that its VF table shows,
 // even if that is only a copy (ice_set_vf_mac).
 func IgnoresSameVFAddress(pfDriver string) bool { return pfDriver == "ice" }
 
-// HidesVLANProtocol reports whether a PF driver shows every VLAN as 802.1Q (bnxt_get_vf_config). It also ignores a
-// request that changes only the protocol (bnxt_set_vf_vlan).
-func HidesVLANProtocol(pfDriver string) bool { return pfDriver == "bnxt_en" }
+// IgnoresSameVFTag reports whether a PF driver ignores a request that changes only the protocol of a VF's VLAN
+// (bnxt_set_vf_vlan).
+func IgnoresSameVFTag(pfDriver string) bool { return pfDriver == "bnxt_en" }
 
 // These are prefixes of the value in a PCI device's sysfs file "class".
 const (

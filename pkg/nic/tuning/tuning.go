@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-// Package tuning sets the rings, channels, coalescing and busy polling of a NIC. Package nic saves and restores them.
+// Package tuning sets the rings, channels, coalescing and busy polling of a NIC. Package nic saves and restores them,
+// and [Leftovers] reports what a card has not taken back.
 package tuning
 
 import (
@@ -9,6 +10,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -109,18 +111,37 @@ func Apply(host Host, link netlink.Link, t v2alpha1.NetworkTuning, known []Devia
 		}
 		all = append(all, deviations...)
 	}
+	if err := host.RestoreSettings(link, pollingOf(t)); err != nil {
+		return nil, fmt.Errorf("interface: %w", err)
+	}
+	return all, nil
+}
+
+func pollingOf(t v2alpha1.NetworkTuning) nic.Settings {
 	polling := nic.Settings{}
 	for name, value := range map[string]*int32{
-		"napi_defer_hard_irqs": t.NAPIDeferHardIRQs, "gro_flush_timeout": t.GROFlushTimeout,
+		nic.NAPIDeferHardIRQs: t.NAPIDeferHardIRQs, nic.GROFlushTimeout: t.GROFlushTimeout,
 	} {
 		if value != nil {
 			polling[name] = []uint32{uint32(*value), 0}
 		}
 	}
-	if err := host.RestoreSettings(link, polling); err != nil {
-		return nil, fmt.Errorf("interface: %w", err)
+	return polling
+}
+
+// Changes returns the names of the [nic.Settings] that [Apply] can change.
+func Changes(t v2alpha1.NetworkTuning) []string {
+	names := slices.Collect(maps.Keys(pollingOf(t)))
+	if t.Channels != (v2alpha1.NetworkChannels{}) { // The driver spreads RSS over the new queues, which get its defaults.
+		names = append(names, nic.Channels, nic.ReceiveHashing, nic.Coalescing)
 	}
-	return all, nil
+	if t.Rings != (v2alpha1.NetworkRings{}) {
+		names = append(names, nic.RingSizes)
+	}
+	if t.Coalescing != (v2alpha1.NetworkCoalescing{}) {
+		names = append(names, nic.Coalescing)
+	}
+	return names
 }
 
 type card struct {

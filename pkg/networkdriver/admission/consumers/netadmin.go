@@ -54,19 +54,40 @@ func (s *store) end(pod *corev1.Pod) {
 	if s.ended == nil {
 		s.ended = lru.New(endedPods)
 	}
-	s.ended.Add(pod.UID, administrator(pod))
+	isPrivileged := slices.ContainsFunc(containersOf(pod), func(c container) bool { return c.privileged })
+	s.ended.Add(pod.UID, endedPod{administrator(pod), isPrivileged})
+}
+
+// endedPod holds the capabilities that a pod has had.
+type endedPod struct {
+	// administrator is the result of the function of that name.
+	administrator string
+	wasPrivileged bool
+}
+
+// endOf returns what [store.end] recorded.
+func (s *store) endOf(pod kubetypes.UID) (ended endedPod, known bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended == nil {
+		return endedPod{}, false
+	}
+	value, known := s.ended.Get(pod)
+	ended, _ = value.(endedPod)
+	return ended, known
 }
 
 // administratorOf returns the container that [store.end] recorded.
 func (s *store) administratorOf(pod kubetypes.UID) (container string, known bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ended == nil {
-		return "", false
-	}
-	value, known := s.ended.Get(pod)
-	container, _ = value.(string)
-	return container, known
+	ended, known := s.endOf(pod)
+	return ended.administrator, known
+}
+
+// WasUnprivileged reports whether the pod is known to have ended without a container that was privileged or had
+// NET_ADMIN. It does not ask the API server.
+func (ch *Checker) WasUnprivileged(pod kubetypes.UID) bool {
+	ended, known := ch.pods.endOf(pod)
+	return known && ended == endedPod{}
 }
 
 // Administered returns the reason why the device's pod may have created links on top of the device, or "". Unless the

@@ -91,3 +91,23 @@ func TestAdministered(t *testing.T) {
 		require.Equal(t, c.why, g.Administered(t.Context(), &tables.DRAAllocation{ClaimNamespace: "ns", PodName: "holder", PodUID: "holder"}), name)
 	}
 }
+
+func TestWasUnprivileged(t *testing.T) {
+	for name, c := range map[string]struct {
+		debugger       *corev1.SecurityContext
+		isUnprivileged bool
+	}{
+		"NET_RAW":    {adding("NET_RAW"), true},
+		"NET_ADMIN":  {adding("NET_ADMIN"), false},
+		"privileged": {&corev1.SecurityContext{Privileged: new(true)}, false},
+	} {
+		pod := podWith("holder", "shared")
+		pod.Spec.EphemeralContainers = ephemeral(c.debugger)
+		g := &Checker{}
+		g.Assume(nil)
+		require.NoError(t, g.pods.Update(pod))
+		require.False(t, g.WasUnprivileged(pod.UID), "a running pod can still get a container")
+		require.NoError(t, g.pods.Delete(pod))
+		require.Equal(t, c.isUnprivileged, g.WasUnprivileged(pod.UID), name)
+	}
+}
