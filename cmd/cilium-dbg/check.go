@@ -58,7 +58,7 @@ func checkDevice(cmd *cobra.Command, agent debug.Client, request checkreport.Dev
 		return fmt.Errorf("a device is not restored; if %s networkdriver lists it as Releasing or Failed, the "+
 			"agent keeps trying, and otherwise you have to undo the differences listed above", cmd.Root().Name())
 	case report.Failed():
-		return fmt.Errorf("a feature was accepted and did not work; report that with the output of %s bugreport",
+		return fmt.Errorf("a feature has failed; report that with the output of %s bugreport",
 			cmd.Root().Name())
 	}
 	return nil
@@ -100,13 +100,13 @@ func printDeviceReport(w io.Writer, r checkreport.DeviceReport) error {
 		if result.FramePassed {
 			frame = "passed"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", result.Feature, result.Outcome, frame,
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", result.Feature, result.Verdict(), frame,
 			millis(result.Prepare), millis(result.Attach), millis(result.Detach), millis(result.Release))
 	}
-	fmt.Fprintln(table)
+	fmt.Fprintf(table, "\n%s\n", checkreport.Legend)
 	for _, result := range r.Results {
-		if result.Outcome != checkreport.Works {
-			fmt.Fprintf(table, "%s %s: %s\n", result.Feature, result.Outcome, oneLine(result.Reason))
+		for _, finding := range result.Findings() {
+			fmt.Fprintln(table, oneLine(finding))
 		}
 	}
 	if r.Restored() {

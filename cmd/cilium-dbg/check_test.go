@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -86,10 +87,12 @@ func TestCheckDevice(t *testing.T) {
 	check := startChecker(t, withChecks(&checker{
 		device: func(_ context.Context, r checkreport.DeviceRequest) (checkreport.DeviceReport, error) {
 			report := checkreport.DeviceReport{Device: r.Device, Driver: "iavf", Peer: "peer", Results: []checkreport.Result{
-				{Feature: "attach", Outcome: checkreport.Works, FramePassed: true, Restored: true, Timings: checkreport.Timings{
-					Prepare: 1600 * time.Microsecond, Attach: time.Second, Detach: 40 * time.Millisecond, Release: time.Microsecond,
-				}},
+				{Feature: "attach", Outcome: checkreport.Works, FramePassed: true, Proved: true, Restored: true,
+					Timings: checkreport.Timings{
+						Prepare: 1600 * time.Microsecond, Attach: time.Second, Detach: 40 * time.Millisecond, Release: time.Microsecond,
+					}},
 				{Feature: "rdma", Outcome: checkreport.Refused, Reason: "no RDMA device", Restored: true},
+				{Feature: "trust", Outcome: checkreport.Works, FramePassed: true, Restored: true, Notes: []string{"slow"}},
 			}}
 			if r.Device == "" {
 				return report, errors.New("no such device")
@@ -106,15 +109,22 @@ func TestCheckDevice(t *testing.T) {
 	require.Equal(t, `Device:   vf (iavf)
 Peer:     peer
 
-FEATURE   RESULT    FRAME    PREPARE   ATTACH   DETACH   RELEASE
-attach    works     passed   2ms       1000ms   40ms     0ms
-rdma      refused   -        -         -        -        -
+FEATURE   RESULT     FRAME    PREPARE   ATTACH   DETACH   RELEASE
+attach    proved     passed   2ms       1000ms   40ms     0ms
+rdma      refused    -        -         -        -        -
+trust     accepted   passed   -         -        -        -
 
+A feature is proved if frames have shown its effect, and accepted if the card has only taken the request.
 rdma refused: no RDMA device
+trust: slow
 The device is restored.
 `, out)
+	out, err = check("--device", "vf", "-o", "json")
+	require.NoError(t, err)
+	require.Equal(t, 2, strings.Count(out, `"outcome": "works"`), "scripts see no difference in the outcome")
+	require.Equal(t, 1, strings.Count(out, `"proved": true`))
 	_, err = check("--device", "vf", "--vlan", "5")
-	require.ErrorContains(t, err, "a feature was accepted and did not work")
+	require.ErrorContains(t, err, "a feature has failed")
 	out, err = check("--device", "vf", "--vlan", "6")
 	require.ErrorContains(t, err, "a device is not restored")
 	require.NotContains(t, out, "The device is restored.")

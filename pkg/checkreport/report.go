@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimparams"
 )
@@ -88,6 +89,10 @@ type DeviceRequest struct {
 	VLAN int `json:"vlan"`
 }
 
+// DeviceTimeout limits how long a check keeps devices out of service. A card that resets and trains its links for each
+// feature needs most of it.
+const DeviceTimeout = 30 * time.Minute
+
 // DefaultVLAN is the least likely to be in use.
 const DefaultVLAN = claimparams.MaxVLAN
 
@@ -113,7 +118,7 @@ func (r DeviceReport) Restored() bool {
 	return !slices.ContainsFunc(r.Results, func(result Result) bool { return !result.Restored })
 }
 
-// Failed reports whether a feature was accepted and did not work.
+// Failed reports whether any feature has [Failed].
 func (r DeviceReport) Failed() bool {
 	failed := func(result Result) bool { return result.Outcome == Failed }
 	return slices.ContainsFunc(r.Results, failed)

@@ -42,7 +42,9 @@ func TestCheckCommand(t *testing.T) {
 
 	out = e.mustShell(dbg + "networkdriver check --device " + vf)
 	t.Log("\n" + out)
-	require.Regexp(e, `\nvlan +works +passed`, out)
+	require.Regexp(e, `\nvlan +proved +passed`, out)
+	require.Regexp(e, `\ndefaultPod +proved +passed`, out)
+	require.Regexp(e, `\nspoofCheck +accepted +passed`, out, "QEMU does not enforce it")
 	require.Regexp(e, `\nlinkState +refused`, out)
 	requireUnchanged()
 
@@ -63,7 +65,9 @@ func TestCheckCommand(t *testing.T) {
 	for nic := range devices(e.waitDevices(n.Name(), "rails", 1)) {
 		out = e.mustShell(dbg + "networkdriver check --device " + nic)
 		t.Log("\n" + out)
-		require.Regexp(e, `\nrebind +works`, out)
+		require.Regexp(e, `\nrebind +accepted`, out)
+		require.Regexp(e, `\ndefaultPod +accepted`, out)
+		require.Regexp(e, `\nvfio-pci +refused`, out, "the pool does not allow it")
 	}
 	e.requireRestored(n, before)
 }

@@ -70,7 +70,9 @@ func TestClusterCheck(t *testing.T) {
 	run("--devices --wiring", "status 1", "Plan:", "the plan was not confirmed", "devices:  0 passed")
 	page := run("--devices --wiring --yes", "status 0", "ports: 2 passed, 0 failed", "devices:  1 passed, 0 failed")
 	assert.Contains(e, page, "| 8086:10c9 | igb |")
-	assert.Contains(e, page, "| vlan | works | yes | yes |")
+	assert.Contains(e, page, "| vlan | proved | yes | yes |")
+	assert.Contains(e, page, "| defaultPod | proved | yes | yes |")
+	assert.Contains(e, page, "| maxTxRate | accepted | yes | yes |")
 
 	require.NoError(e, e.nodes[1].SetSwitchPort(e.ctx, lab.Uplink, lab.SwitchPort{DroppedVLAN: 1001}))
 	page = run("--wiring --yes", "status 1", "ports: 1 passed, 1 failed",

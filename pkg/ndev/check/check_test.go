@@ -37,8 +37,11 @@ type site struct {
 
 func newSite() *site {
 	return &site{
-		feature: checkreport.Result{Feature: "vlan", Outcome: checkreport.Works, FramePassed: true, Restored: true},
-		port:    Passed, during: func(context.Context) {},
+		feature: checkreport.Result{
+			Feature: "vlan", Outcome: checkreport.Works, FramePassed: true, Proved: true, Restored: true,
+			Notes: []string{"secret tuning"},
+		},
+		port: Passed, during: func(context.Context) {},
 	}
 }
 
@@ -156,11 +159,24 @@ func TestOneVFOfEachKindAndEachJoinableNetwork(t *testing.T) {
 	for _, text := range []string{
 		"may not join it", "no such card has a free and healthy device", "pass --device secret2/secret-nic",
 		"Skipped  network secret-open on secret3\n", "devices:  1 passed, 0 failed, 2 skipped",
+		"proved by frames: vlan\n", "only accepted by the card: attach\n", "vlan: secret tuning\n",
 	} {
 		require.Contains(t, out, text)
 	}
 	require.Contains(t, page, "| 8086:10c9 | igb | 1.63??b? | - | 0 | 2 |")
-	require.Contains(t, page, "| vlan | works | yes | yes |")
+	require.Contains(t, page, "| vlan | proved | yes | yes |")
+	require.Contains(t, page, "| attach | accepted | no | yes |")
+}
+
+// In switchdev mode, a free VF often has no way to its peer.
+func TestVFWhoseFramesCannotBeTested(t *testing.T) {
+	s := newSite()
+	s.feature.FramePassed = false
+	s.feature.Proved = false
+	out, _, err := s.run(t, t.Context(), Options{Devices: true})
+	require.NoError(t, err)
+	require.Contains(t, out, "its frames were not tested, which needs Ethernet")
+	require.NotContains(t, out, "proved")
 }
 
 func TestPhysicalNICOnlyByName(t *testing.T) {

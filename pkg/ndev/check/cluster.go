@@ -25,7 +25,7 @@ import (
 )
 
 // deviceTimeout is longer than the agent's own limit for a test and its clean-up.
-const deviceTimeout = 15 * time.Minute
+const deviceTimeout = checkreport.DeviceTimeout + 10*time.Minute
 
 type liveCluster struct {
 	agents.Cluster

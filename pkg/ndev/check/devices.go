@@ -166,25 +166,20 @@ func (c *checker) checkDevice(ctx context.Context, d inventory.Device, kind card
 		return []Result{r}
 	}
 	r.Device = &report
-	var working []string
-	for _, f := range report.Results {
-		if f.Outcome == checkreport.Works {
-			working = append(working, f.Feature)
-		} else {
-			r.Details = append(r.Details, fmt.Sprintf("%s %s: %s", f.Feature, f.Outcome, f.Reason))
-		}
-	}
-	if len(working) > 0 {
-		r.Details = slices.Insert(r.Details, 0, "works: "+strings.Join(working, ", "))
-	}
+	r.Details = describe(report.Results)
 	if !report.Restored() {
 		r.Details = append(r.Details, "the device is not restored; see kubectl ndev --node "+d.Node)
 	}
-	if report.Failed() || !report.Restored() || len(working) == 0 {
+	works := slices.ContainsFunc(report.Results, func(f checkreport.Result) bool { return f.Outcome == checkreport.Works })
+	hasSent := slices.ContainsFunc(report.Results, func(f checkreport.Result) bool { return f.FramePassed })
+	if report.Failed() || !report.Restored() || !works {
 		r.Outcome = Failed
 	}
 	switch {
+	case report.Peer != "" && (hasSent || r.Outcome == Failed):
 	case report.Peer != "":
+		return []Result{r, skipped(PartDevice, r.Subject, "its frames were not tested, which needs Ethernet and, in "+
+			"switchdev mode, representors that are up in one switch; pass --wiring to send frames")}
 	case !r.isVF:
 		return []Result{r, skipped(PartDevice, r.Subject,
 			"its frames were not tested, because a physical NIC has no peer on its node; pass --wiring to send frames")}
@@ -194,4 +189,25 @@ func (c *checker) checkDevice(ctx context.Context, d inventory.Device, kind card
 			"its frames were not tested, which needs a second free VF of the same PF and pool")
 	}
 	return []Result{r}
+}
+
+// describe lists the features that work by their verdicts, and then the reasons and notes.
+func describe(features []checkreport.Result) []string {
+	var proved, accepted, lines, findings []string
+	for _, f := range features {
+		switch f.Verdict() {
+		case checkreport.Proved:
+			proved = append(proved, f.Feature)
+		case checkreport.Accepted:
+			accepted = append(accepted, f.Feature)
+		}
+		findings = append(findings, f.Findings()...)
+	}
+	if len(proved) > 0 {
+		lines = append(lines, "proved by frames: "+strings.Join(proved, ", "))
+	}
+	if len(accepted) > 0 {
+		lines = append(lines, "only accepted by the card: "+strings.Join(accepted, ", "))
+	}
+	return append(lines, findings...)
 }

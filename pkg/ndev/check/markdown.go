@@ -106,9 +106,10 @@ func (p *page) devices(results []Result) {
 		p.table(fmt.Sprintf("%s of %s, firmware %s: %s in %s", kind, cell(r.card), cell(r.card.firmware), r.Outcome,
 			seconds(r.Seconds)), "Feature", "Result", "Frame passed", "Restored", "Time")
 		for _, f := range cmp.Or(r.Device, &checkreport.DeviceReport{}).Results {
-			p.row(f.Feature, f.Outcome, yesNo(f.FramePassed), yesNo(f.Restored),
+			p.row(f.Feature, f.Verdict(), yesNo(f.FramePassed), yesNo(f.Restored),
 				seconds((f.Prepare + f.Attach + f.Detach + f.Release).Seconds()))
 		}
+		fmt.Fprintf(p, "\n%s\n", checkreport.Legend)
 	}
 }
 

@@ -2,27 +2,33 @@
 // Copyright Authors of the Cilium Network Driver
 
 // Package conformance tests which features work on one network device. For each feature, it takes the device through
-// the life of a claim and checks two rules: a prepared device passes a frame, and release restores the device exactly.
+// the life of a claim and checks two rules: a prepared device passes frames, and the release restores the device. It
+// judges a card only once that has had the time to answer.
 //
-// The same suite runs on real devices, through [Host], and on the models of package cardmodel.
+// The same suite, with the same [Host], runs on real devices and on the models of package cardmodel.
 package conformance
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/cilium/networkdriver/pkg/checkreport"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// cleanupTimeout limits the release of a device, which runs even if the caller's context has ended.
-const cleanupTimeout = time.Minute
+const (
+	// cleanupTimeout limits the release of a device, which runs even if the caller's context has ended.
+	cleanupTimeout = 2 * time.Minute
+	// linkTimeout is how long a link may take to train, or a switch to forward with spanning tree.
+	linkTimeout = 45 * time.Second
+	// pollInterval separates the looks at a card that is not ready.
+	pollInterval = 250 * time.Millisecond
+)
 
 // Manager is the part of a [device.Manager] that watches prepared devices.
 type Manager interface {
@@ -36,17 +42,19 @@ type Node interface {
 	Attach(ctx context.Context, d device.Device, cfg types.DeviceConfig) error
 	// Detach returns a device to the host and restores its interface. It is idempotent.
 	Detach(ctx context.Context, d device.Device) error
-	// Send sends a frame from an attached device to its attached peer, which may be nil. It returns [ErrCannotSend]
-	// if it has no way to try.
-	Send(ctx context.Context, from device.Device, cfg types.DeviceConfig, peer device.Device) error
-	// Overhears adds a MAC filter for an unused address to an attached device, as a pod with NET_RAW can, and reports
-	// whether the peer's frames for that address then arrive.
+	// Send waits for the carriers of two attached devices, and sends frames in both directions until they arrive. It
+	// returns [ErrCannotSend] if it has no way to try, and so do the next two methods.
+	Send(ctx context.Context, d, peer device.Device) error
+	// Hears reports whether a device gets frames from its peer, within a time that suits frames that must not arrive.
+	Hears(ctx context.Context, d, peer device.Device) (bool, error)
+	// Overhears is Hears for the frames to an unused address, for which the device adds a MAC filter as a pod with
+	// NET_RAW can.
 	Overhears(ctx context.Context, d, peer device.Device) (bool, error)
-	// State returns everything about a device on the host that a claim must restore, by property.
-	State(ctx context.Context, d device.Device) (map[string]string, error)
+	// State reads a device on the host.
+	State(ctx context.Context, d device.Device) (State, error)
 }
 
-// ErrCannotSend means that a [Node] cannot test traffic, for example without a peer or without an interface.
+// ErrCannotSend means that a [Node] cannot test traffic, for example without an interface.
 var ErrCannotSend = errors.New("traffic cannot be tested")
 
 // Suite tests one device. The caller ensures that no claim gets the device or its peer in the meantime.
@@ -70,17 +78,24 @@ type Suite struct {
 	BeginRebind func(ctx context.Context, next device.Device) error
 }
 
-// Run tests the features in the order of [Features]. It stops early if the context ends or a device is not restored.
+// Run tests each feature. It stops early if the context ends or a device is not restored.
 func (s Suite) Run(ctx context.Context) []checkreport.Result {
 	var results []checkreport.Result
+	lacksVLANs := false
 	for _, f := range features(s.VLAN) {
 		if ctx.Err() != nil {
 			break
+		}
+		if f.name == defaultFeature && lacksVLANs {
+			f = defaultPod(0)
 		}
 		r := s.test(ctx, f)
 		results = append(results, r)
 		if !r.Restored {
 			break
+		}
+		if f.name == vlanFeature {
+			lacksVLANs = r.Outcome == checkreport.Refused
 		}
 	}
 	return results
@@ -88,34 +103,92 @@ func (s Suite) Run(ctx context.Context) []checkreport.Result {
 
 func (s Suite) test(ctx context.Context, f feature) checkreport.Result {
 	r := checkreport.Result{Feature: f.name, Outcome: checkreport.Works, Restored: true}
-	err := s.claim(ctx, s.Device, f, &r, &r.Timings, func(d device.Device) error {
-		send := func(peer device.Device) error {
-			err := s.Node.Send(ctx, d, f.config, peer)
-			r.FramePassed = err == nil
-			if errors.Is(err, ErrCannotSend) {
-				return nil
-			}
-			if err == nil && f.config.KeepsMAC {
-				return s.checkMACFilter(ctx, d, peer)
-			}
-			return err
-		}
-		var err error
-		if s.Peer == nil {
-			err = send(nil)
-		} else if err = s.claim(ctx, s.Peer, f.forPeer(), &r, &checkreport.Timings{}, send); errors.As(err, &refusal{}) {
-			err = fmt.Errorf("the peer was refused: %v", err)
-		}
-		return errors.Join(err, s.checkHealth(ctx, d, f.config))
-	})
-	if err != nil {
-		r.Outcome = checkreport.Failed
+	if err := s.checkApplies(f); err != nil {
+		r.Outcome = checkreport.Refused
 		r.Reason = err.Error()
-		if r.Restored && errors.As(err, &refusal{}) && ctx.Err() == nil {
-			r.Outcome = checkreport.Refused
-		}
+		return r
+	}
+	err := s.claim(ctx, s.Device, f, &r, &r.Timings, func(d device.Device) error {
+		return errors.Join(s.testFrames(ctx, d, f, &r), s.checkHealth(ctx, d, f.config))
+	})
+	if err == nil {
+		return r
+	}
+	r.Outcome = checkreport.Failed
+	r.Reason = err.Error()
+	r.Proved = false
+	// A card that refuses a default pod serves no pod.
+	if _, isRefusal := errors.AsType[refusal](err); isRefusal && f.name != defaultFeature && r.Restored {
+		r.Outcome = checkreport.Refused
 	}
 	return r
+}
+
+// checkApplies returns why the agent would not even try the feature on the device.
+func (s Suite) checkApplies(f feature) error {
+	if err := s.Device.Validate(f.config); err != nil {
+		return err
+	}
+	switch info := s.Device.Info(); {
+	case f.rebind && s.NoRebind:
+		return errors.New("driver rebinds are disabled on this node")
+	case f.rebind && (!info.Rebindable || s.Device.Link().IsZero()):
+		return fmt.Errorf("%s has no interface that a driver rebind would recreate", info.Name)
+	case f.name == macFilterFeature && info.VF.PFName == "":
+		return fmt.Errorf("%s is not a VF", info.Name)
+	}
+	return nil
+}
+
+// testFrames tests the traffic of an attached device, if that is possible, and notes in r what the frames have shown.
+func (s Suite) testFrames(ctx context.Context, d device.Device, f feature, r *checkreport.Result) error {
+	if s.Peer == nil {
+		return nil
+	}
+	withPeer := func(its feature, use func(peer device.Device) error) error {
+		err := s.claim(ctx, s.Peer, its, r, &checkreport.Timings{}, use)
+		if _, isRefusal := errors.AsType[refusal](err); isRefusal {
+			return fmt.Errorf("the peer was refused: %v", err) // not wrapped, because the device was not refused
+		}
+		return err
+	}
+	err := withPeer(f.forPeer(), func(peer device.Device) error {
+		err := s.Node.Send(ctx, d, peer)
+		if err != nil {
+			return unlessUntestable(err)
+		}
+		r.FramePassed = true
+		r.Proved = f.isProvable
+		if !f.config.KeepsMAC || whyOverhears(d, f.config) != "" {
+			return nil
+		}
+		heard, err := s.Node.Overhears(ctx, d, peer)
+		if heard {
+			return errors.New("the device has received a frame for another MAC address")
+		}
+		if err != nil && f.name == macFilterFeature {
+			r.Proved = false
+		}
+		return unlessUntestable(err)
+	})
+	if err != nil || !r.Proved || f.config.VLAN() == 0 {
+		return err
+	}
+	// Two VFs would also reach each other on a card that ignores their VLAN.
+	return withPeer(feature{}, func(untagged device.Device) error {
+		heard, err := s.Node.Hears(ctx, d, untagged)
+		if heard {
+			return fmt.Errorf("the device has received an untagged frame although it is in VLAN %d", f.config.VLAN())
+		}
+		return err
+	})
+}
+
+func unlessUntestable(err error) error {
+	if errors.Is(err, ErrCannotSend) {
+		return nil
+	}
+	return err
 }
 
 // overhearer is a device that knows whether its pod can get other hosts' frames, and then returns the cause.
@@ -123,34 +196,30 @@ type overhearer interface {
 	Overhears(types.DeviceConfig) string
 }
 
-// checkMACFilter returns an error if a device gets the frames for another address, although its claim would not say so.
-func (s Suite) checkMACFilter(ctx context.Context, d, peer device.Device) error {
-	heard, err := s.Node.Overhears(ctx, d, peer)
-	if heard {
-		return errors.New("the device has received a frame for another MAC address")
+// whyOverhears returns why the claim would say that its pod can get the frames for other addresses, or "".
+func whyOverhears(d types.Device, cfg types.DeviceConfig) string {
+	if o, ok := d.(overhearer); ok {
+		return o.Overhears(cfg)
+	}
+	return ""
+}
+
+// refusal means that a device was not prepared because it lacks a feature.
+type refusal struct{ error }
+
+// refusalIfUnsupported returns any other error as it is, because a card that does not answer has refused nothing.
+func refusalIfUnsupported(err error) error {
+	if problem.IsUnsupported(err) {
+		return refusal{err}
 	}
 	return err
 }
 
-// refusal is an error from before a device was prepared.
-type refusal struct{ error }
-
 // claim prepares and attaches a device, calls use, and then releases the device and compares its state.
 func (s Suite) claim(
-	ctx context.Context, free device.Device, f feature, r *checkreport.Result, t *checkreport.Timings, use func(device.Device) error,
+	ctx context.Context, free device.Device, f feature, r *checkreport.Result, t *checkreport.Timings,
+	use func(device.Device) error,
 ) (err error) {
-	if err := free.Validate(f.config); err != nil {
-		return refusal{err}
-	}
-	if f.rebind && s.NoRebind {
-		return refusal{errors.New("driver rebinds are disabled on this node")}
-	}
-	if info := free.Info(); f.rebind && (!info.Rebindable || free.Link().IsZero()) {
-		return refusal{fmt.Errorf("%s has no interface that a driver rebind would recreate", info.Name)}
-	}
-	if f.config.KeepsMAC && free.Info().VF.PFName == "" {
-		return refusal{fmt.Errorf("%s is not a VF", free.Info().Name)}
-	}
 	before, err := s.Node.State(ctx, free)
 	if err != nil {
 		return fmt.Errorf("read the state of %s: %w", free.Info().Name, err)
@@ -158,10 +227,10 @@ func (s Suite) claim(
 	start := time.Now()
 	found, err := free.Remember(ctx, f.config)
 	if err != nil {
-		return refusal{err}
+		return refusalIfUnsupported(err)
 	}
-	if o, ok := found.(overhearer); ok && f.config.KeepsMAC && o.Overhears(f.config) != "" {
-		return refusal{errors.New(o.Overhears(f.config))}
+	if why := whyOverhears(found, f.config); why != "" && f.name == macFilterFeature {
+		return refusal{errors.New(why)}
 	}
 	d := device.From(found)
 	forget := func() error { return nil }
@@ -176,7 +245,7 @@ func (s Suite) claim(
 		defer cancel()
 		cleanupErr := s.release(ctx, d, f, t)
 		if cleanupErr == nil {
-			cleanupErr = errors.Join(forget(), s.compare(ctx, free, before))
+			cleanupErr = errors.Join(forget(), s.compare(ctx, free, before, r))
 		}
 		r.Restored = r.Restored && cleanupErr == nil
 		err = errors.Join(err, cleanupErr)
@@ -184,7 +253,7 @@ func (s Suite) claim(
 	prepared, err := d.Setup(ctx, f.config)
 	t.Prepare = time.Since(start)
 	if err != nil {
-		return refusal{err}
+		return refusalIfUnsupported(err)
 	}
 	d = device.From(prepared)
 	if _, err := device.ExposureOf(d, f.config); err != nil {
@@ -220,34 +289,29 @@ func (s Suite) release(ctx context.Context, d device.Device, f feature, t *check
 	})
 }
 
-// checkHealth returns an error if the agent would repair or taint the prepared device.
+// checkHealth returns an error if the agent would keep repairing or tainting the prepared device.
 func (s Suite) checkHealth(ctx context.Context, d device.Device, cfg types.DeviceConfig) error {
-	prepared := []types.Prepared{{Device: d, Config: cfg}}
-	faults, errs := s.Manager.Examine(ctx, prepared, true)
-	for _, fault := range faults[0] {
-		errs = append(errs, fmt.Errorf("the device is unhealthy (%s): %s", fault.Cause, fault.Message))
-	}
-	return errors.Join(append(errs, s.Manager.Check(ctx, prepared)...)...)
+	// A virtual switch may set a representor up only for a real pod, as the CNI plugin of such a pool does.
+	examined := cfg
+	examined.AllocateOnly = d.Info().VF.Representor != ""
+	return eventually(ctx, linkTimeout, func() error {
+		faults, errs := s.Manager.Examine(ctx, []types.Prepared{{Device: d, Config: examined}}, true)
+		for _, fault := range faults[0] {
+			errs = append(errs, fmt.Errorf("the device is unhealthy (%s): %s", fault.Cause, fault.Message))
+		}
+		return errors.Join(append(errs, s.Manager.Check(ctx, []types.Prepared{{Device: d, Config: cfg}})...)...)
+	})
 }
 
-// compare returns an error that lists how the device's state differs from before.
-func (s Suite) compare(ctx context.Context, d device.Device, before map[string]string) error {
-	after, err := s.Node.State(ctx, d)
-	if err != nil {
-		return fmt.Errorf("read the state of %s: %w", d.IfName(), err)
-	}
-	all := maps.Clone(before)
-	maps.Copy(all, after)
-	var changes []string
-	for _, key := range slices.Sorted(maps.Keys(all)) {
-		if before[key] != after[key] {
-			changes = append(changes, fmt.Sprintf("%s was %q and is %q", key, before[key], after[key]))
+// eventually repeats a check until it passes, the timeout has passed or the context ends. It returns the last result.
+func eventually(ctx context.Context, timeout time.Duration, check func() error) error {
+	deadline := time.Now().Add(timeout)
+	for {
+		err := check()
+		if err == nil || time.Now().After(deadline) || !concurrency.Sleep(ctx, pollInterval) {
+			return err
 		}
 	}
-	if len(changes) > 0 {
-		return fmt.Errorf("%s is not restored: %s", d.IfName(), strings.Join(changes, "; "))
-	}
-	return nil
 }
 
 func timed(took *time.Duration, step func() error) error {

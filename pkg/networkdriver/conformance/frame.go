@@ -12,39 +12,59 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 const (
-	// A frame is sent every sendInterval for at most sendTimeout, because a link takes a while to get its carrier.
+	// Once both links have a carrier, a frame is sent every sendInterval for at most sendTimeout.
 	sendInterval = 100 * time.Millisecond
 	sendTimeout  = 15 * time.Second
-	// overhearTimeout is for frames that must not arrive, on links that have already passed one.
-	overhearTimeout = 2 * time.Second
+	// hearTimeout is for frames that must not arrive.
+	hearTimeout = 2 * time.Second
 )
 
-// Send implements [Node] for Ethernet interfaces. The frame is addressed to the peer, so it normally stays in the card.
-func (h *Host) Send(ctx context.Context, from device.Device, _ types.DeviceConfig, peer device.Device) error {
-	if peer == nil || from.Link().IsZero() || from.Info().LinkType == device.LinkInfiniBand {
-		return ErrCannotSend
+// Connection sends frames from one interface to another.
+type Connection interface {
+	Send() error
+	// Received reports whether one of the frames has arrived. It does not wait.
+	Received() bool
+	Close()
+}
+
+// Send implements [Node] for Ethernet interfaces. Each frame is addressed to the other device, so it normally stays in
+// the card.
+func (h *Host) Send(ctx context.Context, d, peer device.Device) error {
+	timeout := sendTimeout
+	if d.Info().VF.Representor != "" {
+		timeout = linkTimeout
 	}
-	return h.send(ctx, from, peer, nil)
+	if err := h.send(ctx, d, peer, nil, timeout); err != nil {
+		return err
+	}
+	return h.send(ctx, peer, d, nil, timeout)
+}
+
+// Hears implements [Node].
+func (h *Host) Hears(ctx context.Context, d, peer device.Device) (bool, error) {
+	return h.hears(ctx, d, peer, nil)
 }
 
 // Overhears implements [Node].
 func (h *Host) Overhears(ctx context.Context, d, peer device.Device) (bool, error) {
 	if d.Info().VF.Representor != "" { // The administrator's switch may flood the frames for an unknown address.
-		return false, nil
+		return false, ErrCannotSend
 	}
 	unused := net.HardwareAddr{0x02, 0, 0, 0, 0, 0}
 	_, _ = rand.Read(unused[1:])
-	limited, cancel := context.WithTimeout(ctx, overhearTimeout)
-	defer cancel()
-	err := h.send(limited, peer, d, unused)
+	return h.hears(ctx, d, peer, unused)
+}
+
+func (h *Host) hears(ctx context.Context, d, peer device.Device, filter net.HardwareAddr) (bool, error) {
+	err := h.send(ctx, peer, d, filter, hearTimeout)
 	if errors.Is(err, errNoFrame) {
 		return false, ctx.Err()
 	}
@@ -53,32 +73,38 @@ func (h *Host) Overhears(ctx context.Context, d, peer device.Device) (bool, erro
 
 var errNoFrame = errors.New("no frame")
 
-// send sends frames to the peer's address, or to filter if that is not nil. The peer then adds that address.
-func (h *Host) send(ctx context.Context, from, peer device.Device, filter net.HardwareAddr) error {
+// send sends frames until one arrives. For filter, see [Kernel].
+func (h *Host) send(ctx context.Context, from, to device.Device, filter net.HardwareAddr, timeout time.Duration) error {
+	if err := h.checkCanSend(from, to); err != nil {
+		return err
+	}
 	pod, err := nic.OpenIn(h.kernel, h.log, h.pod.OwnPath(), "")
 	if err != nil {
 		return err
 	}
 	defer pod.Close()
-	var links [2]*netlink.LinkAttrs
-	for i, d := range []device.Device{from, peer} {
-		link, err := pod.Find(d.Link(), nil)
-		if link == nil {
-			return errors.Join(fmt.Errorf("the interface of %s is not in the test's namespace", d.Info().Name), err)
+	var sender, receiver *netlink.LinkAttrs
+	err = eventually(ctx, linkTimeout, func() (err error) {
+		sender, err = runningLink(pod, from)
+		if err == nil {
+			receiver, err = runningLink(pod, to)
 		}
-		links[i] = link.Attrs()
+		return err
+	})
+	if err != nil {
+		return err
 	}
-	c, err := h.kernel.Connect(pod.NS, links[0], links[1], filter)
+	c, err := h.kernel.Connect(pod.NS, sender, receiver, filter)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		sendErr := c.Send()
 		if !concurrency.Sleep(ctx, sendInterval) {
-			return errors.Join(fmt.Errorf("%w from %s reached %s", errNoFrame, links[0].Name, links[1].Name), sendErr)
+			return errors.Join(fmt.Errorf("%w from %s reached %s", errNoFrame, sender.Name, receiver.Name), sendErr)
 		}
 		if c.Received() {
 			return nil
@@ -86,10 +112,46 @@ func (h *Host) send(ctx context.Context, from, peer device.Device, filter net.Ha
 	}
 }
 
-// Connection sends frames from one interface to another.
-type Connection interface {
-	Send() error
-	// Received reports whether one of the frames has arrived. It does not wait.
-	Received() bool
-	Close()
+// runningLink returns the interface of an attached device if that can send.
+func runningLink(pod *nic.Place, d device.Device) (*netlink.LinkAttrs, error) {
+	const running = unix.IFF_LOWER_UP | unix.IFF_RUNNING
+	link, err := pod.Find(d.Link(), nil)
+	switch {
+	case link == nil:
+		return nil, errors.Join(fmt.Errorf("the interface of %s is not in the test's namespace", d.Info().Name), err)
+	case link.Attrs().RawFlags&running != running:
+		return nil, fmt.Errorf("%s has no carrier after %s", link.Attrs().Name, linkTimeout)
+	}
+	return link.Attrs(), nil
+}
+
+// checkCanSend returns [ErrCannotSend] if even a sound card would pass no frame. In switchdev mode, frames need
+// representors that are up and ports of one switch, which a CNI plugin may arrange only for a pod.
+func (h *Host) checkCanSend(from, to device.Device) error {
+	if from.Link().IsZero() || to.Link().IsZero() || from.Info().LinkType == device.LinkInfiniBand {
+		return ErrCannotSend
+	}
+	if from.Info().VF.Representor == "" {
+		return nil
+	}
+	host, err := nic.OpenIn(h.kernel, h.log, nic.OwnNamespace, h.sysfs)
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	var switches []int
+	for _, d := range []device.Device{from, to} {
+		representor, err := host.ByName(d.Info().VF.Representor)
+		if err != nil {
+			return err
+		}
+		if representor == nil || representor.Attrs().RawFlags&unix.IFF_UP == 0 {
+			return ErrCannotSend
+		}
+		switches = append(switches, representor.Attrs().MasterIndex)
+	}
+	if switches[0] == 0 || switches[0] != switches[1] {
+		return ErrCannotSend
+	}
+	return nil
 }

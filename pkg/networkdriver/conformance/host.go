@@ -38,7 +38,9 @@ type Kernel interface {
 // Mover is the part of podnet.Mover that a [Host] uses.
 type Mover interface {
 	HostIndex(ctx context.Context, dev types.Device) (int, error)
-	Attach(ctx context.Context, netns string, dev types.Device, index int, cfg types.DeviceConfig) (*types.Attachment, error)
+	Attach(
+		ctx context.Context, netns string, dev types.Device, index int, cfg types.DeviceConfig,
+	) (*types.Attachment, error)
 	Detach(ctx context.Context, netns string, dev types.Device) error
 }
 
@@ -90,37 +92,37 @@ func (h *Host) Detach(ctx context.Context, d device.Device) error {
 }
 
 // State implements [Node].
-func (h *Host) State(ctx context.Context, dev device.Device) (map[string]string, error) {
+func (h *Host) State(ctx context.Context, dev device.Device) (State, error) {
+	state := State{Properties: map[string]string{}}
 	host, err := nic.OpenIn(h.kernel, h.log, nic.OwnNamespace, h.sysfs)
 	if err != nil {
-		return nil, err
+		return state, err
 	}
 	defer host.Close()
-	state := map[string]string{}
 	d := dev.Info()
-	mac, err := readLink(host, dev.Link(), state)
+	mac, err := readLink(host, dev.Link(), &state)
 	if err != nil || d.PCI.Address == "" {
 		return state, err
 	}
 	bus := driverbind.Bus{Name: "pci", Root: h.sysfs}
-	state["driver"], err = bus.Driver(d.PCI.Address)
+	state.Properties["driver"], err = bus.Driver(d.PCI.Address)
 	if err != nil {
-		return nil, err
+		return state, err
 	}
-	state["driver_override"], err = bus.Override(d.PCI.Address)
+	state.Properties["driver_override"], err = bus.Override(d.PCI.Address)
 	if err != nil {
-		return nil, err
+		return state, err
 	}
 	rdmaDevice, err := rdma.Sysfs(h.sysfs).Of(d.PCI.Address, d.KernelIfName)
-	state["RDMA device"] = rdmaDevice.Name
+	state.Properties["RDMA device"] = rdmaDevice.Name
 	if err != nil || d.VF.PFName == "" {
 		return state, err
 	}
-	return state, nicdriver.Retry(ctx, func() error { return readVFEntry(host, bus, d.VF, mac, state) })
+	return state, nicdriver.Retry(ctx, func() error { return readVFEntry(host, bus, d.VF, mac, state.Properties) })
 }
 
 // readLink adds the state of an interface, if it is on the host, and returns its MAC address.
-func readLink(host *nic.Place, id nic.Identity, state map[string]string) (mac string, _ error) {
+func readLink(host *nic.Place, id nic.Identity, state *State) (mac string, _ error) {
 	if id.IsZero() {
 		return "", nil
 	}
@@ -128,19 +130,16 @@ func readLink(host *nic.Place, id nic.Identity, state map[string]string) (mac st
 	if link == nil || err != nil {
 		return "", err
 	}
-	settings, err := host.Settings(link)
+	state.Settings, err = host.Settings(link)
 	if err != nil {
 		return "", err
-	}
-	for name, values := range settings {
-		state[name] = fmt.Sprint(values)
 	}
 	now := nic.Read(link)
 	if address := link.Attrs().HardwareAddr; link.Attrs().EncapType == "infiniband" && len(address) > guidLen {
 		now.MAC = address[len(address)-guidLen:].String() // the rest changes whenever the interface is recreated
 	}
 	text, err := json.Marshal(now)
-	state["interface"] = string(text)
+	state.Properties["interface"] = string(text)
 	return now.MAC, err
 }
 

@@ -31,8 +31,6 @@ import (
 )
 
 const (
-	// checkTimeout limits how long a check keeps devices out of service.
-	checkTimeout = 10 * time.Minute
 	// turnTimeout is how long a check waits for the previous one to end.
 	turnTimeout = time.Second
 	// ownerNamespace and ownerName stand for the claim and the pod in the journal and in messages. The UID is random, so
@@ -95,7 +93,7 @@ func (t *Tester) Test(caller context.Context, r checkreport.DeviceRequest) (repo
 	done := make(chan struct{})
 	work := func(ctx context.Context) {
 		defer close(done)
-		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+		ctx, cancel := context.WithTimeout(ctx, checkreport.DeviceTimeout)
 		defer cancel()
 		defer context.AfterFunc(caller, panics.Guard(cancel))()
 		report, err = t.test(ctx, r)

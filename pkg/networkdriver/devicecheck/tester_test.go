@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
@@ -52,12 +53,11 @@ func (*card) Overhears(context.Context, device.Device, device.Device) (bool, err
 	return false, nil
 }
 
-func (*card) Send(context.Context, device.Device, types.DeviceConfig, device.Device) error {
-	return nil
-}
+func (*card) Hears(context.Context, device.Device, device.Device) (bool, error) { return false, nil }
+func (*card) Send(context.Context, device.Device, device.Device) error          { return nil }
 
-func (*card) State(context.Context, device.Device) (map[string]string, error) {
-	return map[string]string{}, nil
+func (*card) State(context.Context, device.Device) (conformance.State, error) {
+	return conformance.State{}, nil
 }
 
 func (c *card) Decode(data []byte, _ device.Store) (types.Device, error) {

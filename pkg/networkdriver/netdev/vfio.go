@@ -49,8 +49,9 @@ func newBoundNIC(snapshot *Device, state vfioState) *boundNIC {
 func (d *Device) snapshotForVFIO(ctx context.Context, cfg types.DeviceConfig) (*boundNIC, error) {
 	m := d.manager
 	if !m.allowsVFIO(d) {
-		return nil, problem.Errorf("driver: its pool does not allow %s for physical NICs", cfg.Driver).
+		err := problem.Errorf("driver: its pool does not allow %s for physical NICs", cfg.Driver).
 			Fix("ask an administrator to set allowVFIO: true in the pool")
+		return nil, problem.Unsupported(err)
 	}
 	if d.isPrebound() {
 		return m.snapshotPrebound(d.Addr)

@@ -24,6 +24,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 const nicAddr, nicName, nicDir = "0000:03:00.0", "0000-03-00-0", "bus/pci/devices/0000:03:00.0/"
@@ -294,9 +295,11 @@ func TestBindRefused(t *testing.T) {
 	h.sysfs.pools = poolWith(false)
 	_, err = h.free.Setup(t.Context(), onVFIO())
 	require.ErrorContains(t, err, "set allowVFIO: true")
+	require.True(t, problem.IsUnsupported(err), "the device check must not blame the card")
 	h.ip("address add 10.1.2.5/31 dev rail0", "link set rail0 up")
 	_, err = found.Setup(t.Context(), onVFIO())
 	require.ErrorContains(t, err, "the node has the address 10.1.2.5")
+	require.True(t, problem.IsUnsupported(err))
 	require.NoError(t, h.release(found))
 	require.Contains(t, h.ip("address show up dev rail0"), "10.1.2.5", "the node keeps what it has configured")
 	h.requireAsFound()

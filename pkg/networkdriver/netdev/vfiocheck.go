@@ -155,7 +155,7 @@ func (d *Device) checkCanUnbind() error {
 		return err
 	}
 	if err := d.manager.checkInterface(c, link.Attrs(), view); err != nil {
-		return fmt.Errorf("driver: %w", err)
+		return problem.Unsupported(fmt.Errorf("driver: %w", err))
 	}
 	return nil
 }

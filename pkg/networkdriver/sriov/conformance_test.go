@@ -7,8 +7,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"text/tabwriter"
@@ -47,7 +50,16 @@ func (m *model) check(t *testing.T) []checkreport.Result {
 	suite := conformance.Suite{
 		Node: m.host, Manager: m.manager, Device: m.vf(t, 0), Peer: m.vf(t, 1), VLAN: conformanceVLAN,
 	}
-	return suite.Run(t.Context())
+	ctx, cancel := context.WithTimeout(t.Context(), checkreport.DeviceTimeout)
+	defer cancel()
+	return suite.Run(ctx)
+}
+
+func resultOf(t *testing.T, results []checkreport.Result, feature string) checkreport.Result {
+	t.Helper()
+	i := slices.IndexFunc(results, func(r checkreport.Result) bool { return r.Feature == feature })
+	require.GreaterOrEqual(t, i, 0, "the suite has stopped before %s: %+v", feature, results[len(results)-1])
+	return results[i]
 }
 
 func conformanceOf(t *testing.T, card cardmodel.Card) (results []checkreport.Result) {
@@ -66,7 +78,7 @@ func TestConformance(t *testing.T) {
 		assertSound(t, card, results)
 		for _, r := range results {
 			header = append(header, r.Feature)
-			row = append(row, string(r.Outcome))
+			row = append(row, r.Verdict())
 		}
 		if i == 0 {
 			fmt.Fprintln(table, strings.Join(header, "\t"))
@@ -89,7 +101,11 @@ func assertSound(t *testing.T, card cardmodel.Card, results []checkreport.Result
 		canSend := !card.InfiniBand && r.Feature != "vfio-pci"
 		if assert.Equal(t, want, r.Outcome, "%s: %s: %s", card.Name, r.Feature, r.Reason) {
 			assert.Equal(t, want == checkreport.Works && canSend, r.FramePassed, "%s: %s", card.Name, r.Feature)
+			isProvable := slices.Contains([]string{"attach", "vlan", "defaultPod"}, r.Feature) ||
+				r.Feature == "macFilter" && !card.Switchdev
+			assert.Equal(t, r.FramePassed && isProvable, r.Proved, "%s: %s", card.Name, r.Feature)
 		}
+		assert.Empty(t, r.Notes, "%s: %s", card.Name, r.Feature)
 	}
 	assert.Equal(t, "vfio-pci", results[len(results)-1].Feature, "the suite has reached its last feature")
 }
@@ -133,6 +149,63 @@ func TestConformanceFindsViolations(t *testing.T) {
 	})
 }
 
+// retuningNode changes the rings of VF 0 after the suite has first read them, where the agent does not notice.
+type retuningNode struct {
+	*conformance.Host
+	retune func()
+}
+
+func (n retuningNode) State(ctx context.Context, d device.Device) (conformance.State, error) {
+	defer n.retune()
+	return n.Host.State(ctx, d)
+}
+
+func TestConformanceOnlyNotesTuning(t *testing.T) {
+	onCard(t, cardmodel.IGB(), func(t *testing.T, m *model) {
+		node := retuningNode{m.host, sync.OnceFunc(func() { m.SetRingSize(0, 64) })}
+		results := conformance.Suite{Node: node, Manager: m.manager, Device: m.vf(t, 0), VLAN: 5}.Run(t.Context())
+		require.Equal(t, checkreport.Accepted, results[0].Verdict(), "without a peer, nothing is proved")
+		require.True(t, results[0].Restored)
+		require.Contains(t, fmt.Sprint(results[0].Notes), "its tuning differs: ring sizes: [64 0 0 512] instead of [512")
+		require.Empty(t, results[1].Notes)
+	})
+}
+
+func TestConformanceWithUnconnectedRepresentors(t *testing.T) {
+	for name, disconnect := range map[string]func(*model){
+		"its own is down":            func(m *model) { m.SetRepresentorUp(0, false) },
+		"the peer's is down":         func(m *model) { m.SetRepresentorUp(1, false) },
+		"the peer's is in no switch": func(m *model) { m.DisconnectRepresentor(1) },
+		"neither is in a switch":     func(m *model) { m.DisconnectRepresentor(0); m.DisconnectRepresentor(1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onCard(t, cardmodel.MLX5Switchdev(), func(t *testing.T, m *model) {
+				disconnect(m)
+				results := m.check(t)
+				for _, r := range results {
+					assert.NotEqual(t, checkreport.Failed, r.Outcome, "%s: %s", r.Feature, r.Reason)
+					assert.False(t, r.FramePassed, r.Feature)
+				}
+				assert.Equal(t, checkreport.Accepted, resultOf(t, results, "defaultPod").Verdict())
+			})
+		})
+	}
+}
+
+func TestConformanceWithoutModules(t *testing.T) {
+	onCard(t, cardmodel.MLX5(), func(t *testing.T, m *model) {
+		for _, dir := range []string{"bus/pci/drivers/vfio-pci", "devices/virtual/misc/rdma_cm"} {
+			require.NoError(t, os.Remove(filepath.Join(m.Sysfs, dir)))
+		}
+		results := m.check(t)
+		for _, feature := range []string{"vfio-pci", "rdma"} {
+			r := resultOf(t, results, feature)
+			assert.Equal(t, checkreport.Refused, r.Outcome, r.Reason)
+			assert.Contains(t, r.Reason, "modprobe")
+		}
+	})
+}
+
 // TestLabConformance runs the suite on the real igb driver, and checks the igb model against the results.
 func TestLabConformance(t *testing.T) {
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
@@ -147,6 +220,7 @@ func TestLabConformance(t *testing.T) {
 		t.Logf("conformance: %+v", r)
 		assert.Equal(t, modeled[i].Outcome, r.Outcome, "%s: %s", r.Feature, r.Reason)
 		assert.Equal(t, modeled[i].FramePassed, r.FramePassed, r.Feature)
+		assert.Equal(t, modeled[i].Proved, r.Proved, r.Feature)
 	}
 	require.Len(t, results, len(modeled))
 }

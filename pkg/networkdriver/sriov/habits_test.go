@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/cardmodel"
 )
@@ -51,7 +52,7 @@ func (m *model) keepVF(t *testing.T, state hostState) {
 func (m *model) settledState(host hostState) map[string]string {
 	time.Sleep(settleTime)
 	state := m.Node.State(0)
-	if entry := m.Entry(0); host == vfUp && m.Card.MirrorsMAC && entry.MAC == m.LinkOf(0).MAC {
+	if entry := m.Entry(0); host != vfFixed && m.Card.MirrorsMAC && entry.MAC == m.LinkOf(0).MAC {
 		entry.MAC = ""
 		entry.Pinned = false
 		state["VF table"] = fmt.Sprintf("%+v", entry)
@@ -92,11 +93,17 @@ func testCard(t *testing.T, card cardmodel.Card, host hostState, habits []string
 	if card.Refuses[cardmodel.VLAN] == 0 {
 		network.VLAN = conformanceVLAN
 	}
+	// igb drops a VF's filter with its pin, and only two changes of the address bring the filter back.
+	var neededStall time.Duration
+	if card.ClearDropsFilter {
+		neededStall = 2 * podsInARow * card.MACStall
+	}
 	run("default pods", func(t *testing.T, m *model) {
 		cfg := inNetwork(network)
 		cfg.KeepsMAC = true
+		cfg.KeepsSettings = true
 		m.runPods(t, cfg)
-		assert.Zero(t, m.Stalled(), "default pods have stalled the node: %q", m.Requests())
+		assert.LessOrEqual(t, m.Stalled(), neededStall, "default pods have stalled the node: %q", m.Requests())
 	})
 	if !card.InfiniBand && host != vfFixed {
 		run("pods with their predecessor's MAC address", func(t *testing.T, m *model) {
@@ -104,11 +111,51 @@ func testCard(t *testing.T, card cardmodel.Card, host hostState, habits []string
 			cfg.MAC = "02:00:5e:10:00:07"
 			cfg.MACIsDerived = true
 			m.runPods(t, cfg)
-			assert.LessOrEqual(t, m.Stalled(), 2*podsInARow*card.MACStall,
+			assert.LessOrEqual(t, m.Stalled(), neededStall+2*podsInARow*card.MACStall,
 				"each start and each end may change the address once: %q", m.Requests())
 		})
 	}
 	run("check", func(t *testing.T, m *model) { assertSound(t, card, m.check(t)) })
+}
+
+// symptoms holds the feature that each defect fails, and the reason.
+var symptoms = []struct {
+	defect          cardmodel.Defect
+	feature, reason string
+}{
+	{cardmodel.DropsFrames, "attach", "no frame from"},
+	{cardmodel.NoCarrier, "attach", "has no carrier"},
+	{cardmodel.IgnoresVLAN, "vlan", "has received an untagged frame"},
+	{cardmodel.FailsVLAN, "vlan", "input/output error"},
+	{cardmodel.StaysBusy, "vlan", "resource temporarily unavailable"},
+	{cardmodel.KeepsVLAN, "vlan", "is not restored: VF VLAN was"},
+	{cardmodel.DropsPinnedVLAN, "defaultPod", "no frame from"},
+	{cardmodel.IgnoresPin, "defaultPod", "for another MAC address"},
+}
+
+// TestHabitsHideNoDefect breaks the generated cards that have both VLANs and the pin.
+func TestHabitsHideNoDefect(t *testing.T) {
+	broken := 0
+	for seed := range *habitSeeds {
+		card, habits := cardmodel.Generate(seed)
+		if !card.PinRefusesFilters {
+			continue
+		}
+		want := symptoms[broken%len(symptoms)]
+		broken++
+		card.Defect = want.defect
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			t.Logf("%s, which %s, with the further habits %q", card.Name, card.Defect, habits)
+			results := conformanceOf(t, card)
+			got := resultOf(t, results, want.feature)
+			assert.Equal(t, checkreport.Failed, got.Outcome)
+			assert.Contains(t, got.Reason, want.reason)
+			assert.False(t, got.Proved)
+			assert.Equal(t, want.feature != "attach", results[0].Proved, "a plain VF is not blamed for another feature")
+		})
+	}
+	require.GreaterOrEqual(t, broken, len(symptoms), "each defect needs a seed")
 }
 
 // podsInARow is 2, so that a pod meets what the release of its predecessor has begun.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // pfSetting is a part of a VF table entry that has its own netlink request.
@@ -220,7 +221,9 @@ func settingsToRestore(found, wanted types.VFRights) (types.VFRights, error) {
 		}
 	}
 	if len(missing) > 0 {
-		return types.VFRights{}, fmt.Errorf("vf: the PF does not report the VF settings %v, so the agent could not restore them after the pod exits", missing)
+		return types.VFRights{}, problem.Unsupported(fmt.Errorf(
+			"vf: the PF does not report the VF settings %v, so the agent could not restore them after the pod exits",
+			missing))
 	}
 	return was, nil
 }

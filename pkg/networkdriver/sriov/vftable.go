@@ -87,18 +87,27 @@ func (m *Manager) change(ctx context.Context, vf *virtFn, s pfSetting, now, want
 		}
 		return set() // a reset may have ended just now
 	})
-	if err != nil {
-		return fmt.Errorf("set %s of VF %d on PF %s: %w%s", s.describe(want), vf.id, vf.pf.ifName, err, vf.pf.whyRefused(err))
+	if err == nil {
+		return nil
 	}
-	return nil
+	why := vf.pf.whyRefused(err)
+	err = fmt.Errorf("set %s of VF %d on PF %s: %w%s", s.describe(want), vf.id, vf.pf.ifName, err, why)
+	if why != "" {
+		return problem.Unsupported(err)
+	}
+	return err
 }
+
+// errNotSupp is the kernel's internal ENOTSUPP, with which bnxt_set_vf_spoofchk refuses on old firmware.
+const errNotSupp = unix.Errno(524)
 
 // whyRefused explains to the user why a PF refuses a setting. It returns "" for other errors.
 func (pf *physFn) whyRefused(err error) string {
 	switch {
 	case errors.Is(err, unix.EOPNOTSUPP) && pf.switchdev():
 		return "; " + switchdevAdvice()
-	case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.EPROTONOSUPPORT), errors.Is(err, unix.EINVAL):
+	case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, errNotSupp), errors.Is(err, unix.EPROTONOSUPPORT),
+		errors.Is(err, unix.EINVAL):
 		return problem.Sprintf("; the card or its driver %s does not support this setting or value", pf.driver).
 			Fix("remove it from the network, or use another card")
 	}

@@ -20,6 +20,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Device is an RDMA device. The zero value means no device.
@@ -121,12 +123,12 @@ func (s Sysfs) DeviceFiles(d Device, pciAddr string) ([]string, error) {
 	case err != nil:
 		return nil, err
 	case len(files) == 0:
-		return nil, fmt.Errorf("RDMA device %s has no device node for verbs: "+
-			"load the module ib_uverbs (modprobe ib_uverbs), and configure the node to load it at boot", d.Name)
+		return nil, problem.Unsupported(fmt.Errorf("RDMA device %s has no device node for verbs: "+
+			"load the module ib_uverbs (modprobe ib_uverbs), and configure the node to load it at boot", d.Name))
 	}
 	if _, err := os.Stat(s.path(virtual, "misc/rdma_cm")); err != nil {
-		return nil, fmt.Errorf("the node has no connection manager for RDMA: "+
-			"load the module rdma_ucm (modprobe rdma_ucm), and configure the node to load it at boot: %w", err)
+		return nil, problem.Unsupported(fmt.Errorf("the node has no connection manager for RDMA: "+
+			"load the module rdma_ucm (modprobe rdma_ucm), and configure the node to load it at boot: %w", err))
 	}
 	management, err := s.filesIn(d, pciAddr, managementClass)
 	return append(append(files, management...), "/dev/infiniband/rdma_cm"), err

@@ -52,9 +52,9 @@ func (b Binder) path(addr, name string) string {
 // CheckUsable returns why a pod cannot or must not get the function through vfio-pci. It never blocks.
 func (b Binder) CheckUsable(addr string) error {
 	if err := b.checkIsolated(addr); err != nil {
-		return err
+		return problem.Unsupported(err)
 	}
-	return b.Bus.CheckLoaded(v2alpha1.DriverVFIO)
+	return problem.Unsupported(b.Bus.CheckLoaded(v2alpha1.DriverVFIO))
 }
 
 // CheckOverride returns the function's driver_override, and an error if it names anything but the allowed driver.
@@ -63,6 +63,7 @@ func (b Binder) CheckOverride(addr, allowed string) (override string, err error)
 	if err == nil && override != "" && override != allowed {
 		err = problem.Errorf("driver: driver_override of the %s is %.64q, which somebody else has set", b.Noun, override).
 			Fix("clear it (echo > /sys/bus/pci/devices/%s/driver_override)", addr)
+		return override, problem.Unsupported(err)
 	}
 	return override, err
 }
