@@ -35,7 +35,8 @@ import (
 func otherHostsMAC(pod string) string { return fmt.Sprintf("02:00:00:00:81:%02x", pod[0]) }
 
 // TestMACFilters lets an ordinary pod ask its VF for another host's frames. The control is the same pod on a network
-// with allowSpoofing. It has the same VF before and afterwards, which shows that the release removes the pin.
+// with allowSpoofing. It has the same VF before and afterwards, which shows that its claim clears the address
+// that each release leaves fixed.
 func TestMACFilters(t *testing.T) {
 	e := startSRIOV(t)
 	e.publishVFs(vfPool("first", 0))
@@ -56,6 +57,8 @@ func TestMACFilters(t *testing.T) {
 		e.deletePods(pod.name)
 		e.waitNoAllocations(e.node)
 	}
+	const change = "ip link set %s address 02:00:00:00:81:ff 2>/dev/null && echo changed || echo refused"
+	require.Equal(e, "refused", e.onNode(e.node, fmt.Sprintf(change, vfName(0))), "the release has fixed the address")
 }
 
 // TestOtherVLANs lets an ordinary pod on an untagged subinterface listen for tagged broadcasts. The control is the same

@@ -104,10 +104,12 @@ func (e *T) bindVF(n *lab.Node, addr, driver string) {
 }
 
 // setMAC sets the MAC address of a VF's interface. Tests use it after a driver rebind, which generates a random
-// address.
+// address unless an earlier pod has left one fixed on the PF.
 func (e *T) setMAC(n *lab.Node, vf int, mac string) {
 	e.Helper()
-	e.onNode(n, fmt.Sprintf("ip link set %s address %s", vfName(vf), mac))
+	e.onNode(n, fmt.Sprintf(`[ "$(cat /sys/class/net/%[1]s/address)" = %[2]s ] ||
+		{ ip link set %[3]s vf %[4]d mac 00:00:00:00:00:00 && ip link set %[1]s address %[2]s; }`,
+		vfName(vf), mac, lab.Uplink, vf))
 }
 
 // sriovSpec is the manual's SR-IOV example: all VFs of the PF in one pool.
