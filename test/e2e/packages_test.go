@@ -38,7 +38,8 @@ func TestAllPackagesOnNode(t *testing.T) {
 // notOnNode matches the tests that do not run on a node. TestWatchLinks floods a link subscription, which overflows on
 // a slow node. TestConformanceOnNode runs the conformance suite. The node has no FRR, and the bridge of its kernel
 // cannot play the switch of TestStaleSwitchEntryIsNoConflict. It has no nft either; TestServers covers firewalls.
-const notOnNode = "TestWatchLinks|Conformance|FRR|StaleSwitchEntry|FirewallCutsPortOff|UnreadableFirewall"
+// The tests of habits use no kernel, and would only be slow there.
+const notOnNode = "TestWatchLinks|Conformance|Habits|FRR|StaleSwitchEntry|FirewallCutsPortOff|UnreadableFirewall"
 
 // skippedOnHost returns the tests of a package that skip themselves or a subtest on this machine. Go's test cache
 // answers for a package that has not changed.
