@@ -45,9 +45,9 @@ func (s Settings) Validate() error {
 	return nil
 }
 
-// Settings reads a link's settings, and waits for a card that is in a reset. It omits a setting that the driver does not
-// support or leaves empty, and it logs and omits one that cannot be read. Unreadable flow rules are an error, because a
-// pod's rules could then not be distinguished from the host's rules.
+// Settings reads a link's settings, and waits for a card that is in a reset. It omits a setting that the driver does
+// not support or leaves empty, and it logs and omits one that cannot be read. Unreadable flow rules are an error,
+// because a pod's rules could then not be distinguished from the host's rules.
 func (p *Place) Settings(link netlink.Link) (Settings, error) {
 	all, err := read(p.driverOf(link), link.Attrs().Name, p.log)
 	if err != nil {

@@ -9,8 +9,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/tuning"
 )
 
-// SettingsToRestore returns those of an interface's recorded settings that may have changed during a claim. The offloads
-// are always among them, because the kernel itself turns LRO off for an interface that forwards or joins a bond.
+// SettingsToRestore returns those of an interface's recorded settings that may have changed during a claim. The
+// offloads are always among them, because the kernel itself turns LRO off for an interface that forwards or joins a
+// bond.
 func SettingsToRestore(recorded nic.Settings, cfg types.DeviceConfig) nic.Settings {
 	if !cfg.KeepsSettings {
 		return recorded

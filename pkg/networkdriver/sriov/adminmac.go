@@ -22,8 +22,8 @@ import (
 // the driver is bound, so the agent changes the address while the VF has no driver. The exceptions are the spoof check
 // and the pin (macfilters.go), for which the entry only has to match the address that the interface already has.
 
-// pinOrClearMAC pins the address of a VF or clears its entry, if its claim needs that. The interface goes down first, because
-// an open one would ask for its address after the reset that follows, and the PF would copy it.
+// pinOrClearMAC pins the address of a VF or clears its entry, if its claim needs that. The interface goes down first,
+// because an open one would ask for its address after the reset that follows, and the PF would copy it.
 func (m *Manager) pinOrClearMAC(ctx context.Context, vf *virtFn, d *Device) error {
 	if vf.netdev == nil || !d.onlyPinsMAC() && !d.Original.ClearedMAC {
 		return nil
@@ -129,9 +129,11 @@ func (m *Manager) macBeforeRebind(ctx context.Context, vf *virtFn, d *Device) (m
 
 // restoreAdminMAC restores the administrative MAC address of a VF whose interface is already restored. now is the
 // address in its entry. If the PF mirrors the interface's address, an entry that is empty or is a copy of that address
-// stays unchanged, because setting an address would stop the VF from choosing its own. That does not hold for an address
-// that may have been fixed, unless a CNI plugin is in charge of it.
-func (m *Manager) restoreAdminMAC(ctx context.Context, vf *virtFn, d *Device, cfg types.DeviceConfig, now string) error {
+// stays unchanged, because setting an address would stop the VF from choosing its own. That does not hold for an
+// address that may have been fixed, unless a CNI plugin is in charge of it.
+func (m *Manager) restoreAdminMAC(
+	ctx context.Context, vf *virtFn, d *Device, cfg types.DeviceConfig, now string,
+) error {
 	was := d.Original
 	switch {
 	case was.ClearedMAC:

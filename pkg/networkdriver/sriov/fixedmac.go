@@ -21,8 +21,8 @@ func (d *Device) mayHaveFixedMAC() bool {
 	return nicdriver.MirrorsVFAddress(d.pfDriver) && was.VF.MAC != "" && was.VF.MAC == was.Link.MAC
 }
 
-// needsClearedMAC returns the value for [Original.ClearedMAC]. found is the VF's entry. An assigned address replaces the
-// fixed one, and a trusted VF may take any address.
+// needsClearedMAC returns the value for [Original.ClearedMAC]. found is the VF's entry. An assigned address replaces
+// the fixed one, and a trusted VF may take any address.
 func (d *Device) needsClearedMAC(cfg types.DeviceConfig, found VFSettings) bool {
 	mayChangeMAC := !cfg.KeepsMAC || cfg.AllowsSpoofing() || cfg.MAC != ""
 	return mayChangeMAC && d.mayHaveFixedMAC() && d.Original.AssignedMAC == "" &&

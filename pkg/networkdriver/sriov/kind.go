@@ -28,8 +28,8 @@ func Kind(managers *netmanager.Host, bindings *vfio.Node) device.Kind {
 				Logger: node.Logger, SysfsPath: node.SysfsPath, NodeIPs: node.Addresses, Prepared: node.Prepared, Selected: node.Selected,
 				Shared: node.Shared, ReserveGUIDs: node.ReserveGUIDs, cordoned: node.Cordoned, pods: node.Pods, inUse: node.InUse,
 				managers: managers, pools: node.Pools, sysctls: node.NetSysctls, bindings: bindings, talosLeasesVFs: node.TalosLeasesVFs,
-				PFs: &PFLocks{}, Speeds: &nic.Speeds{}, Work: newPFWorkAfter(uptime()), Owners: ownership.NICs{Dir: nicowner.Default},
-				Drivers: &Drivers{leftovers: node.Leftovers},
+				PFs: &PFLocks{}, Speeds: &nic.Speeds{}, Work: newPFWorkAfter(uptime()),
+				Owners: ownership.NICs{Dir: nicowner.Default}, Drivers: &Drivers{leftovers: node.Leftovers},
 			}
 			return func(config *v2alpha1.SRIOVDeviceManagerConfig) device.Manager {
 				params := p

@@ -37,7 +37,8 @@ func MayNeedVFReset(err error) bool {
 
 // IsPending reports whether a request that was sent at the given time may still take effect although it has failed.
 // iavf waits seconds for its PF while it holds the kernel's lock for all interfaces, and then gives up only the wait
-// (iavf_set_mac, iavf_wait_for_reset). Another attempt would stall the node again, so the caller watches the NIC instead.
+// (iavf_set_mac, iavf_wait_for_reset). Another attempt would stall the node again, so the caller watches the NIC
+// instead.
 func IsPending(err error, sent time.Time) bool {
 	return IsTransient(err) && time.Since(sent) >= slowAnswer
 }
