@@ -89,10 +89,12 @@ func TestCheckDevice(t *testing.T) {
 			report := checkreport.DeviceReport{Device: r.Device, Driver: "iavf", Peer: "peer", Results: []checkreport.Result{
 				{Feature: "attach", Outcome: checkreport.Works, FramePassed: true, Proved: true, Restored: true,
 					Timings: checkreport.Timings{
-						Prepare: 1600 * time.Microsecond, Attach: time.Second, Detach: 40 * time.Millisecond, Release: time.Microsecond,
+						Prepare: 1600 * time.Microsecond, Attach: time.Second,
+						Detach: 40 * time.Millisecond, Release: time.Microsecond,
 					}},
 				{Feature: "rdma", Outcome: checkreport.Refused, Reason: "no RDMA device", Restored: true},
-				{Feature: "trust", Outcome: checkreport.Works, FramePassed: true, Restored: true, Notes: []string{"slow"}},
+				{Feature: "trust", Outcome: checkreport.Works, FramePassed: true, Restored: true,
+					Notes: []string{"slow"}},
 			}}
 			if r.Device == "" {
 				return report, errors.New("no such device")

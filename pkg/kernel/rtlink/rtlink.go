@@ -187,7 +187,7 @@ func (c *Conn) iterate(req *nl.NetlinkRequest, answer uint16, take func(msg []by
 	if c.model == nil {
 		return req.ExecuteIter(unix.NETLINK_ROUTE, answer, take)
 	}
-	replies, err := c.model.Answer(req)
+	replies, err := askModel(c.model, req)
 	for _, msg := range replies {
 		if !take(msg) {
 			break

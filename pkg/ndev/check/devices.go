@@ -170,7 +170,8 @@ func (c *checker) checkDevice(ctx context.Context, d inventory.Device, kind card
 	if !report.Restored() {
 		r.Details = append(r.Details, "the device is not restored; see kubectl ndev --node "+d.Node)
 	}
-	works := slices.ContainsFunc(report.Results, func(f checkreport.Result) bool { return f.Outcome == checkreport.Works })
+	works := slices.ContainsFunc(report.Results,
+		func(f checkreport.Result) bool { return f.Outcome == checkreport.Works })
 	hasSent := slices.ContainsFunc(report.Results, func(f checkreport.Result) bool { return f.FramePassed })
 	if report.Failed() || !report.Restored() || !works {
 		r.Outcome = Failed

@@ -127,7 +127,8 @@ func (n tamperingNode) Attach(ctx context.Context, d device.Device, cfg types.De
 func TestConformanceFindsViolations(t *testing.T) {
 	run := func(t *testing.T, m *model, tamper func(*model) error) (results []checkreport.Result, journaled int) {
 		suite := conformance.Suite{
-			Node: tamperingNode{m.host, m, tamper}, Manager: m.manager, Device: m.vf(t, 0), Peer: m.vf(t, 1), VLAN: conformanceVLAN,
+			Node: tamperingNode{m.host, m, tamper}, Manager: m.manager,
+			Device: m.vf(t, 0), Peer: m.vf(t, 1), VLAN: conformanceVLAN,
 			Journal: func(device.Device, types.DeviceConfig) (func() error, error) {
 				journaled++
 				return func() error { journaled--; return nil }, nil
@@ -166,7 +167,7 @@ func TestConformanceOnlyNotesTuning(t *testing.T) {
 		results := conformance.Suite{Node: node, Manager: m.manager, Device: m.vf(t, 0), VLAN: 5}.Run(t.Context())
 		require.Equal(t, checkreport.Accepted, results[0].Verdict(), "without a peer, nothing is proved")
 		require.True(t, results[0].Restored)
-		require.Contains(t, fmt.Sprint(results[0].Notes), "its tuning differs: ring sizes: [64 0 0 512] instead of [512")
+		require.Contains(t, fmt.Sprint(results[0].Notes), "tuning differs: ring sizes: [64 0 0 512] instead of [512")
 		require.Empty(t, results[1].Notes)
 	})
 }

@@ -98,8 +98,8 @@ type Card struct {
 	// VLANTakesOffloads leaves the VLAN offloads out of an interface that is created in a port VLAN.
 	VLANTakesOffloads bool
 
-	// UdevDelay is how long a new interface has the kernel's name. With UdevNamesRDMA, the same holds for an RDMA device
-	// that appears on the host.
+	// UdevDelay is how long a new interface has the kernel's name. With UdevNamesRDMA, the same holds for an RDMA
+	// device that appears on the host.
 	UdevDelay     time.Duration
 	UdevNamesRDMA bool
 

@@ -106,6 +106,14 @@ func (n *Node) byName(namespace, name string) *Link {
 	return nil
 }
 
+// isKeptDown reports whether the PF or the representor gives a VF no link.
+func (f *function) isKeptDown() bool {
+	if f.representor != nil {
+		return !f.representor.Up
+	}
+	return f.entry.LinkState == linkDisable
+}
+
 func (n *Node) hasCarrier(l *Link) bool {
 	switch {
 	case !l.Up:
@@ -114,9 +122,7 @@ func (n *Node) hasCarrier(l *Link) bool {
 		return !n.noCable
 	case l.of == nil || l != l.of.link: // a bond or a representor
 		return true
-	case n.Card.Defect == NoCarrier:
-		return false
-	case l.of.representor != nil && !l.of.representor.Up, l.of.representor == nil && l.of.entry.LinkState == linkDisable:
+	case n.Card.Defect == NoCarrier, l.of.isKeptDown():
 		return false
 	}
 	return min(time.Since(l.upSince), time.Since(l.of.busyUntil)) >= n.Card.CarrierTime

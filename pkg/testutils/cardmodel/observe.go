@@ -63,7 +63,7 @@ func (n *Node) checkLink(f *function) error {
 		return fmt.Errorf("VF %d has no driver", f.id)
 	case f.link != nil && !f.link.Up:
 		return fmt.Errorf("the interface of VF %d is down", f.id)
-	case f.representor != nil && !f.representor.Up, f.representor == nil && f.entry.LinkState == linkDisable:
+	case f.isKeptDown():
 		return fmt.Errorf("the PF keeps the link of VF %d down", f.id)
 	case f.representor != nil && f.representor.master == 0:
 		return fmt.Errorf("the representor of VF %d is in no switch", f.id)

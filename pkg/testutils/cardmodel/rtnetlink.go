@@ -19,18 +19,14 @@ import (
 // extVF is RTEXT_FILTER_VF, which asks for the VF table.
 const extVF = 1
 
-// Answer implements [rtlink.Model]. The node has no addresses, routes or rules, so only a dump of links has replies.
+// Answer implements [rtlink.Model].
 func (s socket) Answer(request *nl.NetlinkRequest) (replies [][]byte, _ error) {
 	body := request.Serialize()[unix.SizeofNlMsghdr:]
-	isDump := request.Flags&unix.NLM_F_DUMP == unix.NLM_F_DUMP
 	err := s.withRTNL(func() (err error) {
-		switch {
-		case isDump && request.Type == unix.RTM_GETLINK:
-			replies = s.dumpLinks()
-		case isDump:
-		case request.Type == unix.RTM_GETLINK:
+		switch request.Type {
+		case unix.RTM_GETLINK:
 			replies, err = s.getLink(body)
-		case request.Type == unix.RTM_NEWLINK, request.Type == unix.RTM_SETLINK:
+		case unix.RTM_NEWLINK, unix.RTM_SETLINK:
 			err = s.setLink(body)
 		default:
 			err = unix.EOPNOTSUPP
@@ -42,13 +38,20 @@ func (s socket) Answer(request *nl.NetlinkRequest) (replies [][]byte, _ error) {
 
 func attributes(data []byte) map[uint16][]byte { return maps.Collect(rtlink.Walk(data)) }
 
-func (s socket) dumpLinks() (replies [][]byte) {
-	for _, index := range slices.Sorted(maps.Keys(s.links)) {
-		if l := s.links[index]; l.Namespace == s.namespace {
-			replies = append(replies, s.linkMessage(l))
-		}
+// Dump implements [rtlink.Model]. The node has links, but no addresses, routes or rules.
+func (s socket) Dump(request uint16) (replies [][]byte, _ error) {
+	if request != unix.RTM_GETLINK {
+		return nil, nil
 	}
-	return replies
+	err := s.withRTNL(func() error {
+		for _, index := range slices.Sorted(maps.Keys(s.links)) {
+			if l := s.links[index]; l.Namespace == s.namespace {
+				replies = append(replies, s.linkMessage(l))
+			}
+		}
+		return nil
+	})
+	return replies, err
 }
 
 func (s socket) getLink(body []byte) ([][]byte, error) {
