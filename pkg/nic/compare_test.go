@@ -52,7 +52,6 @@ func TestBlankHashingIsUnknown(t *testing.T) {
 		whileClosed, err := read(closed, "c0", slog.New(slog.DiscardHandler))
 		require.NoError(t, err)
 		require.NotContains(t, whileClosed, ReceiveHashing)
-		require.NoError(t, hashing.restore(t.Context(), closed, before[ReceiveHashing], false))
 
 		blank, err := hashing.read(closed)
 		require.NoError(t, err)
@@ -60,12 +59,23 @@ func TestBlankHashingIsUnknown(t *testing.T) {
 		require.Empty(t, Settings{ReceiveHashing: blank}.Mismatches(before))
 		require.Zero(t, c.changed)
 
-		c.table[0] = 3
+		require.NoError(t, hashing.restore(t.Context(), closed, before[ReceiveHashing], false))
 		require.ErrorIs(t, hashing.restore(t.Context(), closed, before[ReceiveHashing], true), errBlank)
+		c.table[0] = 3
 		opening := c.closedUntil(time.Now().Add(12 * time.Second))
 		require.NoError(t, hashing.restore(t.Context(), opening, before[ReceiveHashing], true))
 		require.Equal(t, before, c.read(t))
 	})
+}
+
+func TestHashingThatAPodHasZeroedIsRestored(t *testing.T) {
+	c := newCard()
+	before := c.read(t)
+	clear(c.table[:])
+	clear(c.key[:])
+	require.True(t, hashing.isBlank(c.read(t)[ReceiveHashing]))
+	require.NoError(t, hashing.restore(t.Context(), c.ask, before[ReceiveHashing], false))
+	require.Equal(t, before, c.read(t))
 }
 
 func TestTableIsRestoredBesideReadOnlyKey(t *testing.T) {

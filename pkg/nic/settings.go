@@ -171,7 +171,7 @@ func (k setting) restore(ctx context.Context, d driver, recorded []uint32, isUp 
 		sent := time.Now()
 		err = k.restoreOnce(d, recorded, pending)
 		if errors.Is(err, errBlank) && !isUp {
-			err = nil // The card cannot answer before someone opens it.
+			return nil // The card cannot answer before someone opens it.
 		}
 		if _, wasWritten := errors.AsType[*differentError](err); wasWritten && pending == nil &&
 			nicdriver.IsPending(err, sent) {
@@ -179,6 +179,21 @@ func (k setting) restore(ctx context.Context, d driver, recorded []uint32, isUp 
 		}
 		return err
 	})
+	if errors.Is(err, errBlank) {
+		return k.overwriteBlank(d, recorded, isUp)
+	}
+	return err
+}
+
+// overwriteBlank writes a setting that stays blank, because a pod can set the very value that looks blank.
+func (k setting) overwriteBlank(d driver, recorded []uint32, isUp bool) error {
+	if now, err := k.read(d); err == nil {
+		_ = k.write(d, recorded, now) // Only the next answer tells whether the card is silent.
+	}
+	err := k.restoreOnce(d, recorded, nil)
+	if errors.Is(err, errBlank) && !isUp {
+		return nil
+	}
 	return err
 }
 
