@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -302,6 +303,7 @@ func (m *Mover) moveIn(
 		into.Group = new(uint32(0))
 	}
 	crashpoint.Here(crashpoint.AttachBefore)
+	sent := time.Now()
 	err := host.Change(attrs.Index, into)
 	crashpoint.Here(crashpoint.AttachMoved)
 	if errors.Is(err, unix.EEXIST) {
@@ -316,7 +318,7 @@ func (m *Mover) moveIn(
 	if err != nil && attrs.ParentDev != "" {
 		if moved, _ := pod.Find(nic.Identity{Bus: attrs.ParentDevBus, Device: attrs.ParentDev}, nil); moved != nil {
 			into.To = nil
-			err = retryAfterMove(pod, moved.Attrs().Index, into, err)
+			err = retryAfterMove(pod, moved.Attrs().Index, into, err, sent)
 		}
 	}
 	switch {
@@ -336,9 +338,9 @@ type linkChanger interface {
 
 // retryAfterMove repeats a change that the NIC's driver refused after the link had moved. If a retry cannot help, it
 // returns the refusal.
-func retryAfterMove(pod linkChanger, index int, change rtlink.Change, refusal error) error {
+func retryAfterMove(pod linkChanger, index int, change rtlink.Change, refusal error, sent time.Time) error {
 	switch {
-	case change.MAC != nil && errors.Is(refusal, unix.EAGAIN): // iavf_set_mac has given up only its wait.
+	case change.MAC != nil && errors.Is(refusal, unix.EAGAIN) && nicdriver.IsPending(refusal, sent):
 		if err := pod.AwaitMAC(index, change.MAC); err != nil {
 			return err
 		}

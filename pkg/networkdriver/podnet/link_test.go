@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
@@ -101,18 +102,23 @@ func (v *staleVF) AwaitMAC(_ int, mac net.HardwareAddr) error {
 func TestPendingMACIsNotRequestedAgain(t *testing.T) {
 	change := rtlink.Change{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, Flags: unix.IFF_UP, Mask: unix.IFF_UP}
 	vf := &staleVF{mac: change.MAC}
-	require.NoError(t, retryAfterMove(vf, 1, change, unix.EAGAIN))
+	sent := time.Now().Add(-2 * time.Second)
+	require.NoError(t, retryAfterMove(vf, 1, change, unix.EAGAIN, sent))
 	require.True(t, vf.up)
-	require.True(t, refusesMAC(retryAfterMove(&staleVF{}, 1, change, unix.EAGAIN)))
+	require.True(t, refusesMAC(retryAfterMove(&staleVF{}, 1, change, unix.EAGAIN, sent)))
+
+	busy := &staleVF{wasReset: true}
+	require.NoError(t, retryAfterMove(busy, 1, change, unix.EAGAIN, time.Now()), "a quick refusal is repeated")
+	require.Equal(t, change.MAC, busy.mac)
 }
 
 func TestMACAfterResetOfPF(t *testing.T) {
 	vf := &staleVF{}
 	change := rtlink.Change{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, Mask: unix.IFF_UP}
-	require.ErrorIs(t, retryAfterMove(vf, 1, change, unix.EINVAL), unix.EINVAL)
+	require.ErrorIs(t, retryAfterMove(vf, 1, change, unix.EINVAL, time.Now()), unix.EINVAL)
 	require.Equal(t, &staleVF{}, vf, "another error causes no reset")
 
-	require.NoError(t, retryAfterMove(vf, 1, change, vf.ChangeInPlace(1, change)))
+	require.NoError(t, retryAfterMove(vf, 1, change, vf.ChangeInPlace(1, change), time.Now()))
 	require.Equal(t, &staleVF{wasReset: true, mac: change.MAC}, vf)
 }
 
