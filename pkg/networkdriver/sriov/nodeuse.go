@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
@@ -27,8 +28,8 @@ func readConnections() (hostnet.Connections, error) {
 
 // usedByNode returns why a scan must leave the VF to the node, or "". A default route of a policy routing table does
 // not count if a pool selects the VF anyway.
-func (m *Manager) usedByNode(vf *virtFn, d *Device, view *hostnet.View, connections connectionReader) string {
-	if vf.netdev == nil || m.isLearnedWhileHeld(vf, view) {
+func (m *Manager) usedByNode(vf *reading, d *Device, view *hostnet.View) string {
+	if vf.netdev == nil || m.isLearnedWhileHeld(vf.virtFn, view) {
 		return ""
 	}
 	reason := view.Reason(vf.netdev.index)
@@ -36,10 +37,10 @@ func (m *Manager) usedByNode(vf *virtFn, d *Device, view *hostnet.View, connecti
 	if reason != "" && !(d.PolicyRouted && m.selected != nil && m.selected(d)) {
 		return describeNodeUse(vf.netdev, reason)
 	}
-	if m.isPrepared(vf) {
+	if m.isPrepared(vf.virtFn) {
 		return ""
 	}
-	if err := m.checkAddressesUnused(vf, d, view, connections); err != nil {
+	if err := m.checkAddressesUnused(vf, d, view); err != nil {
 		return err.Error()
 	}
 	return ""
@@ -59,7 +60,7 @@ func (m *Manager) refuseNodeInterface(vf *virtFn, d *Device) error {
 		return errors.New(describeNodeUse(vf.netdev, reason))
 	}
 	if d.Original == nil {
-		if err := m.checkAddressesUnused(vf, d, view, readConnections); err != nil {
+		if err := m.checkAddressesUnused(m.readingOf(vf, sync.OnceValues(readConnections)), d, view); err != nil {
 			return err
 		}
 	}
@@ -78,20 +79,20 @@ func (m *Manager) isLearnedWhileHeld(vf *virtFn, view *hostnet.View) bool {
 
 // checkAddressesUnused returns an error if a free VF has a connection or a static address, such as that of the node's
 // storage. A move into a pod would end the one and remove the other. It reads nothing for a VF without an address.
-func (m *Manager) checkAddressesUnused(vf *virtFn, d *Device, view *hostnet.View, connections connectionReader) error {
+func (m *Manager) checkAddressesUnused(vf *reading, d *Device, view *hostnet.View) error {
 	if !view.AddressOf(vf.netdev.index).IsValid() {
 		return nil
 	}
-	addresses, err := m.addressesOf(vf.netdev)
+	addresses, err := vf.addresses()
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(addresses, isConfigured); i >= 0 && !m.admitsStaticAddress(vf, d, view) {
+	if i := slices.IndexFunc(addresses, isConfigured); i >= 0 && !m.admitsStaticAddress(vf.virtFn, d, view) {
 		reason := "has the static address " + addresses[i].Local.String()
 		return problem.Errorf("%s", describeNodeUse(vf.netdev, reason)).
 			Fix("if the node does not need that address, remove it from the node's network configuration")
 	}
-	reason, err := connectionOf(addresses, connections)
+	reason, err := connectionOf(addresses, vf.connections)
 	if reason == "" {
 		return err
 	}

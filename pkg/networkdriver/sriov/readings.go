@@ -22,6 +22,8 @@ type readings struct {
 	vfs map[string]*reading
 	// future is the result of [hider.futureVFs].
 	future []string
+	// connections reads the node's connections on first use.
+	connections connectionReader
 }
 
 // reading is what takes a system call to know about one VF. Each function reads on first use.
@@ -37,6 +39,9 @@ type reading struct {
 	// networkManager is [hider.managerOf], and isUndecided is [netmanager.Host.IsUndecided]. They need an interface.
 	networkManager func() netmanager.Manager
 	isUndecided    func() bool
+	// addresses returns those of the interface, and connections those of the node.
+	addresses   func() ([]nic.Address, error)
+	connections connectionReader
 }
 
 // readAll reads every VF of the node.
@@ -45,7 +50,10 @@ func (m *Manager) readAll(view *hostnet.View) (*readings, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := &readings{listed: listed, vfs: map[string]*reading{}, future: m.hider.futureVFs(view)}
+	all := &readings{
+		listed: listed, vfs: map[string]*reading{}, future: m.hider.futureVFs(view),
+		connections: sync.OnceValues(readConnections),
+	}
 	pfs := map[string]*physFn{}
 	for _, addr := range listed {
 		vf, err := m.sysfs.virtFn(addr, pfs)
@@ -54,7 +62,7 @@ func (m *Manager) readAll(view *hostnet.View) (*readings, error) {
 		case err != nil:
 			all.vfs[addr] = &reading{err: err}
 		default:
-			all.vfs[addr] = m.readingOf(vf)
+			all.vfs[addr] = m.readingOf(vf, all.connections)
 		}
 	}
 	return all, nil
@@ -73,12 +81,12 @@ func (m *Manager) readAgain(all *readings, addrs []string) bool {
 		if err != nil {
 			return false
 		}
-		all.vfs[addr] = m.readingOf(vf)
+		all.vfs[addr] = m.readingOf(vf, all.connections)
 	}
 	return true
 }
 
-func (m *Manager) readingOf(vf *virtFn) *reading {
+func (m *Manager) readingOf(vf *virtFn, connections connectionReader) *reading {
 	return &reading{
 		virtFn:          vf,
 		scanned:         sync.OnceValue(func() *Device { return m.device(vf) }),
@@ -86,5 +94,7 @@ func (m *Manager) readingOf(vf *virtFn) *reading {
 		checkNotCiliums: sync.OnceValue(func() error { return m.checkNotCiliums(vf.netdev) }),
 		networkManager:  sync.OnceValue(func() netmanager.Manager { return m.hider.managerOf(vf.netdev) }),
 		isUndecided:     sync.OnceValue(func() bool { return m.hider.managers.IsUndecided(vf.netdev.index) }),
+		addresses:       sync.OnceValues(func() ([]nic.Address, error) { return m.addressesOf(vf.netdev) }),
+		connections:     connections,
 	}
 }

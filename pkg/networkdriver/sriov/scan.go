@@ -6,7 +6,6 @@ package sriov
 import (
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
@@ -59,7 +58,6 @@ func (m *Manager) update(last types.Snapshot) (_ types.Snapshot, ok bool) {
 func (m *Manager) judgeAll(view *hostnet.View) types.Snapshot {
 	var s types.Snapshot
 	var seen []seenVF
-	connections := sync.OnceValues(readConnections)
 	for _, addr := range m.readings.listed {
 		switch vf := m.readings.vfs[addr]; {
 		case vf == nil:
@@ -77,7 +75,7 @@ func (m *Manager) judgeAll(view *hostnet.View) types.Snapshot {
 			d := new(*vf.scanned())
 			d.facts = filterFactsOf(vf.virtFn, view)
 			seen = append(seen, seenVF{vf, d})
-			m.judge(&s, seenVF{vf, d}, view, connections)
+			m.judge(&s, seenVF{vf, d}, view)
 		}
 	}
 	m.hider.review(&s, seen, m.readings, view)
@@ -85,12 +83,12 @@ func (m *Manager) judgeAll(view *hostnet.View) types.Snapshot {
 }
 
 // judge adds one VF to the snapshot, as a device or as a skipped one.
-func (m *Manager) judge(s *types.Snapshot, vf seenVF, view *hostnet.View, connections connectionReader) {
+func (m *Manager) judge(s *types.Snapshot, vf seenVF, view *hostnet.View) {
 	if was := m.drivers.originals.Of(vf.addr); was != nil && vf.pf.reachable() && !was.wasRecreated() {
 		s.Devices = append(s.Devices, vf.device.Merge(was))
 		return
 	}
-	if fault := m.whySkipped(vf, view, connections); fault.Message != "" {
+	if fault := m.whySkipped(vf, view); fault.Message != "" {
 		s.Skipped = append(s.Skipped, types.Skipped{
 			Device: vf.name(), Reason: fault.Message, Cause: fault.Cause, Of: fault.Of,
 			WantedBy: device.WantedBy(vf.device.Info(), m.hider.pools),
@@ -104,7 +102,7 @@ func (m *Manager) judge(s *types.Snapshot, vf seenVF, view *hostnet.View, connec
 }
 
 // whySkipped returns why the VF is not published, or zero. The result has a cause only if the VF is unhealthy.
-func (m *Manager) whySkipped(vf seenVF, view *hostnet.View, connections connectionReader) types.Fault {
+func (m *Manager) whySkipped(vf seenVF, view *hostnet.View) types.Fault {
 	// A withdrawn VF gets no cause, because a claim can tolerate the taint of an unhealthy one.
 	if err := m.checkNotWithdrawn(vf.pf.addr, vf.pf.ifName); err != nil && !m.isPrepared(vf.virtFn) {
 		return types.Fault{Message: err.Error()}
@@ -115,7 +113,7 @@ func (m *Manager) whySkipped(vf seenVF, view *hostnet.View, connections connecti
 	if reason := vf.missingGUID(); reason != "" {
 		return types.Fault{Message: reason}
 	}
-	if reason := m.usedByNode(vf.virtFn, vf.device, view, connections); reason != "" {
+	if reason := m.usedByNode(vf.reading, vf.device, view); reason != "" {
 		return types.Fault{Message: reason}
 	}
 	if err := vf.checkNotCiliums(); err != nil {

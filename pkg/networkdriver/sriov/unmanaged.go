@@ -144,14 +144,14 @@ func (h *hider) isSpare(vf seenVF, view *hostnet.View, hasOtherRoute bool) bool 
 		return vf.driver == "" || !vf.linkMissing() // Otherwise a CNI plugin has it.
 	}
 	nodeIPs, _ := h.nodeIPs()
-	own, err := h.kernel.Addressing(vf.netdev.index)
-	if len(nodeIPs) == 0 || err != nil || slices.ContainsFunc(own.Addresses, isConfigured) {
+	addresses, err := vf.addresses()
+	if len(nodeIPs) == 0 || err != nil || slices.ContainsFunc(addresses, isConfigured) {
 		return false
 	}
 	if view.Reason(vf.netdev.index) != "" && !(view.IsOnlyLearned(vf.netdev.index) && hasOtherRoute) {
 		return false
 	}
-	connection, err := connectionOf(own.Addresses, readConnections)
+	connection, err := connectionOf(addresses, vf.connections)
 	return err == nil && connection == ""
 }
 
