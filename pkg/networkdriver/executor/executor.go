@@ -30,6 +30,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/required"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -37,8 +38,9 @@ const (
 	// MoveTimeout is how long callers let the attach, detach or repair of one pod's devices take, including any
 	// [AddressStep]. Together with undoTimeout, it stays below the limit of the agent's liveness check.
 	MoveTimeout = 40 * time.Second
-	// undoTimeout bounds the rollback of a failed attach or Prepare, which runs even if the caller has given up.
-	undoTimeout = 10 * time.Second
+	// undoTimeout bounds the rollback of a failed attach or Prepare, which runs even if the caller has given up. A VF's
+	// card may reset it twice meanwhile, for the VLAN and for the move.
+	undoTimeout = 2*nicdriver.Timeout + 10*time.Second
 )
 
 var errPodBusy = errors.New("an earlier attach or detach is still running")

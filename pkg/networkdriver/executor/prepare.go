@@ -205,6 +205,8 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		case committed:
 			return nil, errors.Join(err, checkpoint(existing))
 		case existing != nil:
+		case device.IsNotUndone(err):
+			return row, err
 		case row.Config.Driver != "", row.Config.RDMA, row.Config.MAC != "", config.KeepsMAC && config.MAC != "":
 			return row, err // PrepareDevice may have unbound the driver, and only ReleaseDevice binds it again
 		default:

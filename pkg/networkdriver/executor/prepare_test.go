@@ -12,6 +12,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -45,6 +46,16 @@ func TestPrepareAndRelease(t *testing.T) {
 
 	require.NoError(t, f.release(t.Context(), "pod"))
 	require.Empty(t, f.node.takeCalls(), "a claim without rows costs nothing")
+}
+
+func TestSetupThatIsNotUndoneIsReleased(t *testing.T) {
+	f := newFixture(t)
+	row, _ := f.newRow("pod", "a", 1)
+	f.node.fail["setup a"] = device.NotUndone(errors.New("test"))
+	claim := f.lock()
+	defer claim.Unlock()
+	require.Error(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}))
+	require.Equal(t, []string{"setup a", "free a"}, f.node.takeCalls())
 }
 
 // A failed PrepareDevice may already have changed the device's driver. The device is therefore released like a prepared

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 	"k8s.io/utils/ptr"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 )
@@ -39,7 +40,10 @@ func (m *Manager) pinOrClearMAC(ctx context.Context, vf *virtFn, d *Device) erro
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
-		return errors.Join(err, m.restoreAdminMAC(ctx, vf, d, types.DeviceConfig{}, ""))
+		if undo := m.restoreAdminMAC(ctx, vf, d, types.DeviceConfig{}, ""); undo != nil {
+			return device.NotUndone(errors.Join(err, undo))
+		}
+		return err
 	})
 }
 

@@ -81,7 +81,7 @@ func (t *vfTable) checkEntry(d *Device, cfg types.DeviceConfig) error {
 		return errInReset
 	}
 	now := t.settings[d.VFID]
-	if d.HiddenVLANProtocol {
+	if d.hasHiddenProtocol(t.pf) {
 		now = now.withProtocolOf(cfg)
 	}
 	want := d.expected(d.settingsFor(cfg, t.pf, now))

@@ -4,9 +4,11 @@
 package sriov
 
 import (
+	"context"
 	"errors"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -129,6 +131,42 @@ func TestFailedPinKeepsFixedMAC(t *testing.T) {
 		_, err := m.vf(t, 0).Setup(t.Context(), defaultPod())
 		require.ErrorIs(t, err, unix.EIO)
 		require.Equal(t, before, m.Node.State(0))
+	})
+}
+
+// The caller gives up while the pin waits for the reset that the VLAN has caused.
+func TestInterruptedSetupIsUndone(t *testing.T) {
+	onCard(t, cardmodel.ICE(), func(t *testing.T, m *model) {
+		m.showOwnMAC(t, true)
+		before := m.Node.State(0)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		defer cancel()
+		_, err := m.vf(t, 0).Setup(ctx, defaultPod())
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.False(t, device.IsNotUndone(err))
+		time.Sleep(settleTime)
+		require.Equal(t, before, m.Node.State(0))
+	})
+}
+
+// stickyVLANKernel fails to clear a VLAN.
+type stickyVLANKernel struct{ pinRefusingKernel }
+
+func (k stickyVLANKernel) SetVFVLAN(pf, vf int, s VFSettings) error {
+	if s.VLAN == 0 {
+		return unix.EIO
+	}
+	return k.pinRefusingKernel.SetVFVLAN(pf, vf, s)
+}
+
+func TestFailedUndoKeepsHostOutOfVLAN(t *testing.T) {
+	onCard(t, cardmodel.ICE(), func(t *testing.T, m *model) {
+		m.showOwnMAC(t, true)
+		require.True(t, m.LinkOf(0).Up)
+		m.manager.kernel = stickyVLANKernel{pinRefusingKernel{m.kernel, new(1)}}
+		_, err := m.vf(t, 0).Setup(t.Context(), defaultPod())
+		require.True(t, device.IsNotUndone(err), err)
+		require.False(t, m.LinkOf(0).Up)
 	})
 }
 

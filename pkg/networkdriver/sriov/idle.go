@@ -29,7 +29,7 @@ func LeaveVLAN(ctx context.Context, dev types.Device, cfg types.DeviceConfig, si
 	if !ok || !d.hasLink() || !d.changesVLAN(cfg) {
 		return nil
 	}
-	_, err := d.manager.restoreVLAN(ctx, d, silence)
+	_, err := d.manager.restoreVLAN(ctx, d, cfg, silence)
 	return err
 }
 
@@ -40,20 +40,24 @@ func (d *Device) leaveVLANUnbound(ctx context.Context, releasing *types.DeviceCo
 	if releasing == nil || !d.changesVLAN(*releasing) {
 		return
 	}
-	if _, err := d.manager.restoreVLAN(ctx, d, func() error { return nil }); err != nil {
+	if _, err := d.manager.restoreVLAN(ctx, d, *releasing, func() error { return nil }); err != nil {
 		d.manager.log.Warn("A VF gets its driver back in its claim's VLAN", "device", d.name(), "error", err)
 	}
 }
 
 // restoreVLAN calls before and then restores the VLAN, unless the VF has it already. It changes nothing on a PF without
 // a VF table, because the next attach could not see that it has to apply the claim's VLAN.
-func (m *Manager) restoreVLAN(ctx context.Context, d *Device, before func() error) (changed bool, _ error) {
+func (m *Manager) restoreVLAN(ctx context.Context, d *Device, cfg types.DeviceConfig, before func() error,
+) (changed bool, _ error) {
 	vf, err := m.sysfs.virtFnOf(d)
 	if err != nil || !vf.pf.reachable() {
 		return false, err
 	}
 	settings, err := m.awaitEntry(ctx, vf)
 	now, inTable := settings[vf.id]
+	if d.hasHiddenProtocol(vf.pf) {
+		now = now.withProtocolOf(cfg)
+	}
 	if err != nil || !inTable || now.sameVLAN(d.Original.VF) {
 		return false, err
 	}
@@ -88,7 +92,8 @@ func (d *Device) withoutLearned() *Device {
 
 // removeHostFromVLAN removes what the host may have learned in the claim's VLAN. The agent leaves the interface down, so
 // one that is up or has a lease was configured by someone else.
-func (m *Manager) removeHostFromVLAN(ctx context.Context, d *Device) (replugged bool, _ error) {
+func (m *Manager) removeHostFromVLAN(ctx context.Context, d *Device, cfg types.DeviceConfig,
+) (replugged bool, _ error) {
 	if dev, _ := m.sysfs.netdev(d.Addr); dev == nil {
 		return false, nil
 	}
@@ -107,7 +112,7 @@ func (m *Manager) removeHostFromVLAN(ctx context.Context, d *Device) (replugged 
 	}
 	// An interface that goes down loses its routes, so only addresses are left for the next attempt to find.
 	l.Up = false
-	wasInVLAN, err := m.restoreVLAN(ctx, d, func() error { return m.kernel.Restore(l.index, l.State) })
+	wasInVLAN, err := m.restoreVLAN(ctx, d, cfg, func() error { return m.kernel.Restore(l.index, l.State) })
 	if err != nil || !wasInVLAN && !hasLease {
 		return false, err
 	}

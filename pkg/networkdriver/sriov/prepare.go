@@ -95,7 +95,7 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 		m.log.Warn("A VF was recreated while it was prepared; it keeps its new MAC address when it is released", "device", device.PCIName(vf.addr),
 			"pf", vf.pf.ifName, "vf", vf.id, "mac", prepared.MAC, "before", d.MAC)
 	}
-	if prepared.HiddenVLANProtocol && !first && !recreated {
+	if prepared.hasHiddenProtocol(vf.pf) && !first && !recreated {
 		found = found.withProtocolOf(cfg)
 	}
 	want := prepared.settingsFor(cfg, vf.pf, found)
@@ -128,7 +128,8 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 	if want.MAC == "" {
 		back.MAC = "" // These steps have not changed it.
 	}
-	undo := func(now VFSettings) error { return m.changeAll(ctx, vf, now, back) }
+	wasUp := prepared.Original.Link.Up && (first || recreated)
+	undo := func(now VFSettings) error { return m.undoSetup(ctx, vf, now, back, wasUp) }
 	prepared, err = m.withRates(ctx, vf, prepared, want, undo)
 	if err != nil {
 		return nil, err
@@ -141,11 +142,7 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 		return prepared, nil
 	}
 	if err := m.pinOrClearMAC(ctx, vf, prepared); err != nil {
-		err = errors.Join(err, undo(want))
-		if prepared.Original.Link.Up {
-			err = errors.Join(err, m.setUp(context.WithoutCancel(ctx), vf.addr))
-		}
-		return nil, err
+		return nil, errors.Join(err, undo(want))
 	}
 	if nicdriver.ResetsVFs(vf.pf.driver) {
 		// The reset is better spent here than in the attach, which also waits for it and reports a lasting one.
@@ -154,8 +151,23 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 	return prepared, nil
 }
 
+// undoSetup restores the VF's entry after a late step of Setup has failed, even if the context has ended. The interface
+// comes up only after that, so that the host does not join the claim's VLAN.
+func (m *Manager) undoSetup(ctx context.Context, vf *virtFn, now, found VFSettings, wasUp bool) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+	err := m.changeAll(ctx, vf, now, found)
+	if err == nil && wasUp {
+		err = m.setUp(ctx, vf.addr)
+	}
+	if err != nil {
+		return device.NotUndone(err)
+	}
+	return nil
+}
+
 // whileDown runs the function change. If mustBeDown is true, it first sets the VF's interface down, for example so that
-// the host does not talk to the claim's VLAN. The interface stays down unless the change fails.
+// the host does not talk to the claim's VLAN. The interface stays down unless the change fails and is undone.
 func (m *Manager) whileDown(ctx context.Context, vf *virtFn, mustBeDown bool, change func() error) error {
 	if !mustBeDown || vf.netdev == nil {
 		return change()
@@ -168,10 +180,11 @@ func (m *Manager) whileDown(ctx context.Context, vf *virtFn, mustBeDown bool, ch
 	if err := m.kernel.Restore(l.index, l.State); err != nil {
 		return err
 	}
-	if err := change(); err != nil {
-		return errors.Join(err, m.setUp(context.WithoutCancel(ctx), vf.addr))
+	err = change()
+	if err == nil || device.IsNotUndone(err) {
+		return err
 	}
-	return nil
+	return errors.Join(err, m.setUp(context.WithoutCancel(ctx), vf.addr))
 }
 
 // changeWithoutTable sets the VLAN on a PF that has no VF table, where the current VLAN is unknown.

@@ -9,6 +9,7 @@ import (
 	"context"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 )
 
 // hidesProtocol reads the entry of a VF that has just got the wanted VLAN, and returns [Device.HiddenVLANProtocol].
@@ -19,6 +20,12 @@ func (m *Manager) hidesProtocol(ctx context.Context, vf *virtFn, want VFSettings
 	table, err := m.awaitEntry(ctx, vf)
 	now := table[vf.id]
 	return now.sameTag(want) && now.VLANProto == 0, err
+}
+
+// hasHiddenProtocol reports whether the PF's VF table may show 802.1Q although the VF has its claim's 802.1ad. A journal
+// entry of release 0.13.0 does not say so. A repair on such a PF would clear the VLAN of a running pod for a moment.
+func (d *Device) hasHiddenProtocol(pf *physFn) bool {
+	return d.HiddenVLANProtocol || nicdriver.IgnoresSameVFTag(pf.driver)
 }
 
 // withProtocolOf returns the entry with the claim's protocol, if the entry has the claim's tag and shows 802.1Q.

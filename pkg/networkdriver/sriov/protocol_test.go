@@ -24,7 +24,10 @@ func TestHiddenVLANProtocol(t *testing.T) {
 		onCard(t, card, func(t *testing.T, m *model) {
 			require.NoError(t, m.SetVLAN(0, hostVLAN, 0, false))
 			before := m.Node.State(0)
-			d := m.restart(t, m.claim(t, 0, cfg), device.Journal)
+			claimed := m.claim(t, 0, cfg).(*Device)
+			require.True(t, claimed.HiddenVLANProtocol)
+			claimed.HiddenVLANProtocol = false // Release 0.13.0 has not stored it.
+			d := m.restart(t, claimed, device.Journal)
 			require.True(t, m.Entry(0).QinQ)
 			require.NoError(t, m.drift(t, d, cfg))
 
@@ -33,6 +36,8 @@ func TestHiddenVLANProtocol(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, requests, m.Requests(), "the running pod never leaves its VLAN")
 
+			require.NoError(t, LeaveVLAN(t.Context(), d, cfg, func() error { return nil }))
+			require.False(t, m.Entry(0).QinQ, "the VF would return to the host in the claim's VLAN")
 			require.NoError(t, m.release(t.Context(), d, cfg))
 			require.Equal(t, before, m.Node.State(0))
 		})

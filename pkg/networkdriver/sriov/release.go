@@ -46,7 +46,7 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 	var err error
 	if d.changesVLAN(cfg) { // Revoke would take an address from that VLAN for the node's own.
 		d = d.withoutLearned()
-		_, err = d.manager.removeHostFromVLAN(ctx, d)
+		_, err = d.manager.removeHostFromVLAN(ctx, d, cfg)
 	}
 	if err == nil && cfg.Driver != "" && cfg.Driver == d.Driver {
 		d.manager.drivers.originals.Keep(d.Addr, d)
@@ -57,7 +57,7 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 	}
 	if err == nil && d.changesVLAN(cfg) { // A manager may have got a lease just before the VF left the VLAN.
 		var replugged bool
-		replugged, err = d.manager.removeHostFromVLAN(ctx, d)
+		replugged, err = d.manager.removeHostFromVLAN(ctx, d, cfg)
 		if err == nil && replugged { // A replug resets sysctls.
 			err = d.manager.restoreInterface(ctx, d, required)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -180,6 +181,7 @@ func (m *Manager) changeAll(ctx context.Context, vf *virtFn, found, want VFSetti
 		for _, back := range slices.Backward(differ[:i]) {
 			if undo := m.change(ctx, vf, back, want, found); undo != nil {
 				m.log.Error("Cannot restore a VF's setting after a failed change", "device", vf.name(), "error", undo)
+				err = device.NotUndone(err)
 			}
 		}
 		return err
