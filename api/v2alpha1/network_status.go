@@ -21,6 +21,9 @@ const ConditionLoadBalancerConflict = "LoadBalancerConflict"
 // Unknown if the network's pods follow learned routes and the pod range is unknown, and otherwise absent.
 const ConditionClusterOverlap = "ClusterOverlap"
 
+// ReasonSubnetOverlaps is the reason of a true ClusterOverlap. If the network has never served, Ready is false with it.
+const ReasonSubnetOverlaps = "SubnetOverlaps"
+
 // ConditionNetworkClassReady is True on a network with deviceClass if its class and all its claim templates exist.
 const ConditionNetworkClassReady = "ClassReady"
 
@@ -61,6 +64,11 @@ type CiliumNetworkDriverNetworkStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	ServingNodes *int32 `json:"servingNodes,omitempty"`
+
+	// hasServed is true once a node has served the network. An overlap with the cluster's ranges then stops no pod.
+	//
+	// +optional
+	HasServed bool `json:"hasServed,omitempty"`
 
 	// usedAddresses is the number of addresses in use.
 	//

@@ -32,7 +32,7 @@ func (e *T) testClusterRanges() {
 	e.runSteps([]step{
 		{"DefaultRoute", (*T).moveDefaultRoute}, {"LoadBalancer", (*T).reachOwnBalancer},
 		{"Overlap", (*T).overlapPodRange}, {"AgentRestarts", (*T).keepRangesWithoutOperator},
-		{"LaterNode", (*T).reachLaterNode},
+		{"LaterNode", (*T).reachLaterNode}, {"Calico", (*T).followCalico},
 	})
 	e.deletePods("outside", "far")
 }
@@ -78,18 +78,64 @@ kubectl patch service web --subresource=status -p '{"status":{"loadBalancer":{"i
 }
 
 func (e *T) overlapPodRange() {
-	const cause = "overlaps the cluster's pod range 10.244.2.0/24"
+	const cause = "overlaps the cluster's pod range 10.244."
 	const create = "kubectl ndev create clash --subnet 10.244.2.0/25 --range 10.244.2.100-10.244.2.109"
 	e.requireRefusal(create, cause)
 	e.mustShell(create + " --dry-run=client | kubectl apply -f -")
+	e.waitForOutput(`kubectl get ndnet clash -o jsonpath='{.status.conditions[?(@.type=="Serving")]}'`, cause, "False")
+	e.requireRefusal("kubectl ndev status", cause)
+	e.retryShell("kubectl ndev delete clash")
+
+	// A network that has served goes on when a new node causes the overlap.
+	e.mustShell(`kubectl ndev create clash --subnet 10.244.100.0/25 --range 10.244.100.100-10.244.100.109
+kubectl create -f - <<'END'
+{apiVersion: v1, kind: Node, metadata: {name: clashing}, spec: {podCIDRs: [10.244.100.0/24],
+  taints: [{key: distant, effect: NoSchedule}]}}
+END`)
+	defer e.mustShell("kubectl delete node clashing")
 	e.waitForOutput("kubectl get ndnet clash -o jsonpath={.status.conditions}", cause)
-	e.waitForOutput("kubectl get deviceclass -o name", "clash")
 	e.startLANPod("clash", "clash", "", "")
 	e.waitRunning("clash")
 	e.waitForOutput("kubectl ndev pod clash || true", cause)
 	e.requireRefusal("kubectl ndev status", cause)
 	e.deletePods("clash")
 	e.retryShell("kubectl ndev delete clash")
+}
+
+// calicoObjects have the shape of Calico's, which does not run here. The pool is wider than the Nodes' ranges.
+const calicoObjects = `for names in "IPPool ippools" "BlockAffinity blockaffinities"; do set -- $names
+kubectl apply -f - <<END
+{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: $2.crd.projectcalico.org},
+  spec: {group: crd.projectcalico.org, scope: Cluster, names: {kind: $1, plural: $2}, versions: [{name: v1, served: true,
+    storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}}
+END
+kubectl wait --for=condition=Established crd/$2.crd.projectcalico.org
+done
+kubectl apply -f - <<'END'
+{apiVersion: crd.projectcalico.org/v1, kind: IPPool, metadata: {name: default}, spec: {cidr: 10.244.0.0/16}}
+---
+{apiVersion: crd.projectcalico.org/v1, kind: BlockAffinity, metadata: {name: node1},
+  spec: {node: node1, cidr: 10.244.1.0/26, state: confirmed}}
+END
+kubectl -n kube-system rollout restart deployment/cilium-network-driver-operator`
+
+// followCalico also has a DNS server's address on the node, as NodeLocal DNS does.
+func (e *T) followCalico() {
+	const dns, ofLaterNode = "169.254.25.10", "10.244.222.9"
+	e.awaitRoute("outside", ofLaterNode, "lan")
+	defer e.mustShell("kubectl delete crd ippools.crd.projectcalico.org blockaffinities.crd.projectcalico.org")
+	e.mustShell(calicoObjects + rolledOut)
+	e.awaitRoute("outside", ofLaterNode, "eth0")
+
+	e.onNode(e.node, "ip address add "+dns+"/32 dev lo")
+	defer e.onNode(e.node, "ip address delete "+dns+"/32 dev lo")
+	e.startLANPod("second", "outside", "", "")
+	e.waitRunning("second")
+	e.awaitRoute("second", "198.51.100.1", "lan")
+	e.awaitRoute("second", "10.96.0.1", "eth0")
+	e.waitReachable("second", e.getPod("far").Status.PodIP)
+	e.waitReachable("second", dns)
+	e.deletePods("second")
 }
 
 func (e *T) keepRangesWithoutOperator() {

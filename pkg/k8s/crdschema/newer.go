@@ -3,6 +3,8 @@
 
 package crdschema
 
+import "github.com/cilium/networkdriver/api/v2alpha1"
+
 // previousRelease is the release under whose CRDs the programs keep serving. A cluster has them during a rollback, and
 // during an upgrade in which something else applies the CRDs later.
 const previousRelease = "0.13.0"
@@ -28,7 +30,9 @@ type newerField struct {
 // reads as unset even if it is stored. Unset must therefore mean what that release did, and must not lift a
 // restriction. A CRD that lacks any other field is not usable. The API server erases the stored value with the
 // object's next write, so the changelog must name the field under "Upgrading".
-var newerFields = []newerField{}
+var newerFields = []newerField{
+	{v2alpha1.NetworkKind, "status.hasServed", omit},
+}
 
 // absentField is a newer field that the cluster's CRD lacks.
 type absentField struct {

@@ -163,6 +163,12 @@ func (r *Resolver) find(ctx context.Context, q Query, all []v2alpha1.CiliumNetwo
 	if err := r.checkConflicts(network, all); err != nil {
 		return nil, problem.NetworkConflict.Wrap(err)
 	}
+	// Only the operator knows the ranges in real use, and whether the network has served before.
+	ready := meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady)
+	if ready != nil && ready.Reason == v2alpha1.ReasonSubnetOverlaps && ready.ObservedGeneration == network.Generation {
+		return nil, problem.InvalidNetwork.Wrap(problem.Errorf("its subnet overlaps a range of the cluster").
+			Fix("ask an administrator to move the network to another subnet"))
+	}
 	return network, nil
 }
 

@@ -112,6 +112,7 @@ func (u *update) planCluster(pod *nic.Place, lister *routeLister, eth0 primary, 
 		})
 		if isDue {
 			c := contest{clusterRanges: cluster, family: family, eth0: eth0.index, links: links, addrs: eth0.ofPod}
+			c.keepFormerRanges(present, index)
 			taken, err := c.takenBy(lister, index, len(tablesForRouters(given, index)) > 0)
 			if err != nil {
 				return nil, err

@@ -70,6 +70,24 @@ type contest struct {
 	addrs []netlink.Addr
 }
 
+// keepFormerRanges adds the ranges that a link's table already leads to eth0, unless the list is complete. A range that
+// an incomplete list lacks is only unknown, and the pod may be using it. The table's routes into the link's own subnet
+// are for LoadBalancer addresses, which each list has in full.
+func (c *contest) keepFormerRanges(present []netlink.Route, link int) {
+	if c.found.Complete {
+		return
+	}
+	subnets := podLinks{addrs: c.addrs}.subnets(link)
+	c.found.Pods = slices.Clone(c.found.Pods)
+	for _, r := range present {
+		to := destination(r)
+		isInSubnet := slices.ContainsFunc(subnets, func(subnet netip.Prefix) bool { return ipspec.Covers(subnet, to) })
+		if r.Table == firstClusterTable+link && !isInSubnet && !to.IsSingleIP() {
+			c.found.Pods = append(c.found.Pods, to)
+		}
+	}
+}
+
 // takenBy returns what a link takes from eth0 and may not have. With SLAAC, that is all that an advertisement could
 // take, because one can arrive while the agent is down.
 func (c contest) takenBy(lister *routeLister, link int, hasSLAAC bool) ([]netip.Prefix, error) {

@@ -89,6 +89,32 @@ func TestWiderRouteTakesNoRange(t *testing.T) {
 	require.NotRegexp(t, "32765|table 1677", f.allRouting())
 }
 
+func TestRangeThatBecomesUnknownStaysOnEth0(t *testing.T) {
+	f := setupCluster(t)
+	f.attach("macvlan", withAddresses(false, route("10.0.0.0/8", "192.0.2.1", 0)))
+	f.change(func(l *clusterranges.List) {
+		*l = clusterranges.List{Services: append(prefixesIn("10.200.0.0/16"), l.Services...), Gap: clusterranges.GapPods}
+	})
+	f.requireVia("eth0", "10.244.2.9 10.96.0.1 10.200.0.1")
+	require.NoError(t, f.examine().Drift)
+
+	f.change(func(l *clusterranges.List) {
+		l.Pods = prefixesIn("10.245.0.0/20")
+		l.Complete = true
+	})
+	f.requireVia("eth0", "10.245.2.9")
+	f.requireVia("net1", "10.244.2.9")
+}
+
+func TestLinkLocalAddressesStayOnEth0(t *testing.T) {
+	f := setupCluster(t)
+	config := preferred(false)
+	config.Joined.Routes = append(config.Joined.Routes, route("169.254.169.254/32", "192.0.2.1", 0))
+	f.attach("macvlan", config)
+	f.requireVia("eth0", "169.254.25.10")
+	f.requireVia("net1", "169.254.169.254 203.0.113.9")
+}
+
 func TestLeaseTakesNoRange(t *testing.T) {
 	f := setupCluster(t)
 	network := &types.Network{DHCP: &v2alpha1.NetworkDHCP{UseRoutes: true}}

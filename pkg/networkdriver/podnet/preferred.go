@@ -66,6 +66,8 @@ func clusterRules(cluster *netipx.IPSet, family int, s stage, table int) (rules 
 // exceptions returns the rules that keep the cluster from the preferred table.
 func (c clusterRanges) exceptions(family int) []*netlink.Rule {
 	var all netipx.IPSetBuilder
+	// A node serves its pods at link-local addresses, as with NodeLocal DNS, and no router forwards them.
+	all.AddPrefix(netip.MustParsePrefix("169.254.0.0/16"))
 	for _, prefix := range slices.Concat(c.protected(), c.found.Nodes) {
 		all.AddPrefix(prefix)
 	}

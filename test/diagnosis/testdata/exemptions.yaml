@@ -24,7 +24,7 @@
   reasons: [BandwidthEgress, BandwidthIngress, NoEgressLimit, NoIngressLimit]
 - because: This concerns the neighbor table of a running pod. The tests of package drops cause it.
   reasons: [GatewaySilent]
-- because: These concern the cluster's ranges, and stop no pod. TestClusterRanges diagnoses an overlap.
+- because: These concern the cluster's ranges, which this catalogue's cluster lacks. TestClusterRanges diagnoses an overlap.
   reasons: [ClusterOverlap, SubnetOverlaps, PodRangeUnknown]
 - because: These concern LoadBalancer Services, and stop no pod. The tests of package balancers cause them.
   reasons: [LoadBalancerConflict, AddressShared, AddressesSkipped, TooManyAddresses, CannotList]

@@ -119,7 +119,7 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 		return err
 	}
 	clusterRanges, err := ranges.Add(mgr, ranges.Params{
-		Logger: o.Logger, Balancers: loadBalancers, Allocated: addresses.matching,
+		Logger: o.Logger, Namespace: c.K8sNamespace, Balancers: loadBalancers, Allocated: addresses.matching,
 		Allocations: func(name func() string) source.Source {
 			return addresses.source(func(*address) string { return name() })
 		},

@@ -75,9 +75,13 @@ func (c rangesCluster) awaitCondition(name, pattern string) {
 		n := &v2alpha1.CiliumNetworkDriverNetwork{}
 		text := ""
 		require.NoError(collect, c.Get(c.t.Context(), client.ObjectKey{Name: name}, n))
-		require.True(collect, meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionReady))
+		ready := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionReady)
+		require.NotNil(collect, ready)
+		if ready.Status == metav1.ConditionFalse {
+			text = "not ready, "
+		}
 		if found := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionClusterOverlap); found != nil {
-			text = fmt.Sprint(found.Status, ": ", found.Message)
+			text += fmt.Sprint(found.Status, ": ", found.Message)
 		}
 		require.Regexp(collect, pattern, text)
 	})
@@ -111,6 +115,9 @@ func TestAPIClusterRanges(t *testing.T) {
 	c.setStatus(pod, "{phase: Running, podIP: 10.244.1.2, podIPs: [{ip: 10.244.1.2}]}")
 	c.addNode(1, 1)
 	c.setStatus(c.config(), "{routing: {nodeSubnets: [10.88.0.0/24, 172.17.0.0/16]}}")
+	// Release 0.13.0 has left this status. No node serves the network now.
+	c.setStatus(&v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "late"}}, `{conditions: [{
+  type: Serving, status: "True", reason: Serving, message: "", lastTransitionTime: "2027-01-01T00:00:00Z"}]}`)
 	stop := c.startOperator()
 	c.awaitList(`^{"pods":\["10.244.0.0/20"],"services":\["10.96[^"]*"],"nodes":\["10.88.0.0/24"],"complete":true}$`)
 	c.awaitCondition("late", "^$")
@@ -120,7 +127,7 @@ func TestAPIClusterRanges(t *testing.T) {
 	c.addNode(2, 2)
 	c.Apply(t, []byte("{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: second}, "+
 		"spec: {namespaceSelector: {}, vlan: 8, subnets: [{cidr: 10.96.0.0/24}]}}"))
-	c.awaitCondition("second", "^True: the subnet 10.96.0.0/24 overlaps the cluster's Service range")
+	c.awaitCondition("second", "^not ready, True: the subnet 10.96.0.0/24 overlaps the cluster's Service range")
 	require.Equal(t, version, c.config().ResourceVersion)
 	c.addNode(3, 32)
 	c.awaitList(`"pods":\["10.244.0.0/20","10.244.32.0/20"]`)
@@ -142,11 +149,25 @@ func TestAPIClusterRanges(t *testing.T) {
 	require.NoError(t, c.Delete(t.Context(), taken))
 	c.awaitList(`"balancers":\["10.88.0.7","10.88.0.240"]`)
 
+	t.Log("Neither a virtual kubelet nor a tenant's ConfigMap makes the ranges unknown.")
+	stop()
+	c.Apply(t, []byte(`
+{apiVersion: v1, kind: Node, metadata: {name: virtual}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: remote, namespace: default},
+  spec: {nodeName: virtual, containers: [{name: app, image: app}]}}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: cilium-config, namespace: default}, data: {cluster-id: "3"}}`))
+	c.setStatus(&corev1.Pod{ObjectMeta: inDefault("remote")}, "{phase: Running, podIPs: [{ip: 172.16.0.5}]}")
+	c.addNode(4, 64)
+	stop = c.startOperator()
+	c.awaitList(`"10.244.64.0/20".*"complete":true`)
+
 	t.Log("The CNI plugin ignores the Nodes' ranges.")
 	stop()
 	c.setStatus(pod, "{podIP: 10.0.0.2, podIPs: [{ip: 10.0.0.2}]}")
 	c.startOperator()
-	c.awaitList(`^{"services":.*"nodes":\["10.88.0.0/24"],"balancers"`)
+	c.awaitList(`^{"services":.*"nodes":\["10.88.0.0/24"],"gap":"pods","balancers"`)
 	c.awaitCondition("late", "^$")
 	c.awaitCondition("leased", "^Unknown: the cluster's pod range is unknown")
 
@@ -155,4 +176,10 @@ func TestAPIClusterRanges(t *testing.T) {
 		"spec: {ipam: {podCIDRs: [10.0.0.0/24]}}}"))
 	c.awaitList(`^{"pods":\["10.0.0.0/20"].*"complete":true`)
 	c.awaitCondition("leased", "^$")
+
+	t.Log("Cilium joins a Cluster Mesh.")
+	c.Apply(t, []byte(`{apiVersion: v1, kind: ConfigMap, metadata: {name: cilium-config, namespace: kube-system},
+  data: {cluster-id: "3"}}`))
+	c.awaitList(`^{"pods":\["10.0.0.0/20"].*"gap":"clusterMesh"`)
+	c.awaitCondition("leased", "^Unknown: Cilium has a cluster-id")
 }

@@ -153,16 +153,24 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 		return reconcile.Result{}, err
 	}
 	before := network.DeepCopy()
+	overlaps, knowsRanges := r.ranges.WrittenOverlaps(network)
+	noteService(network)
+	if !knowsRanges && !network.Status.HasServed {
+		return reconcile.Result{}, nil // The finder's first result brings the network back.
+	}
 	network.Status.ObservedGeneration = network.Generation
 	moreEventsIn := r.balancers.Report(network, r.index.allocatedIn(network.Name))
 	count(network, r.index.ofNetwork(network.Name), r.index.claimsOf(network.Name), r.reportPrefixes(network))
 	setConditions(network, neighbors, r.index.near(network), r.segments.Between)
+	noteService(network)
+	holdBackOverlap(network, before, overlaps)
 	r.classes.SetCondition(network)
 	r.ranges.Report(network)
 	if err := r.reportSharedVLAN(ctx, network); err != nil {
 		return reconcile.Result{}, err
 	}
 	result := reconcile.Result{RequeueAfter: r.reportNodes(ctx, network)}
+	noteService(network)
 	r.metrics.set(network)
 	if meta.IsStatusConditionTrue(network.Status.Conditions, v2alpha1.ConditionNetworkConflicting) {
 		result.RequeueAfter = conflictDelay // No event reports the release of another network's address.
@@ -199,7 +207,7 @@ func (r *statusReconciler) reportNodes(ctx context.Context, network *v2alpha1.Ci
 	status := serving.Status{Conditions: &network.Status.Conditions, Generation: network.Generation, Now: time.Now()}
 	var nodes int32
 	switch ready := *meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady); ready.Reason {
-	case reasonInvalid:
+	case reasonInvalid, v2alpha1.ReasonSubnetOverlaps:
 		status.ReportInvalid(ready.Reason, ready.Message)
 	case reasonConflicting:
 		status.ReportConflict(ready.Reason, ready.Message)

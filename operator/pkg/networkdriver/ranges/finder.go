@@ -42,7 +42,9 @@ const (
 
 // Params are the dependencies of a [Finder].
 type Params struct {
-	Logger    *slog.Logger
+	Logger *slog.Logger
+	// Namespace is the operator's own.
+	Namespace string
 	Balancers *balancers.Tracker
 	// Allocated returns the addresses of all Address objects for which the test is true, once those are known.
 	Allocated func(test func(netip.Addr) bool) (_ []netip.Addr, isKnown bool)
@@ -54,11 +56,12 @@ type Params struct {
 // Finder follows the cluster's ranges during one term.
 type Finder struct {
 	Params
-	client      client.Client
-	api         kubernetes.Interface
-	services    *optionalWatch
-	ciliumNodes *optionalWatch
-	apiServers  *optionalWatch
+	client client.Client
+	api    kubernetes.Interface
+
+	services, apiServers, ciliumNodes, calicoPools *optionalWatch[netip.Prefix]
+	calicoBlocks                                   *optionalWatch[clusterranges.CalicoBlock]
+	ciliumConfig                                   *optionalWatch[clusterranges.CiliumMode]
 
 	// current is nil until all sources have answered.
 	current atomic.Pointer[view]
@@ -78,7 +81,7 @@ type Finder struct {
 // sample is the result of the last comparison of pods with the ranges of the candidates.
 type sample struct {
 	candidates []clusterranges.Assigner
-	assigner   clusterranges.Assigner
+	proof      clusterranges.Proof
 	expires    time.Time
 }
 
@@ -104,7 +107,7 @@ func (f *Finder) Reconcile(ctx context.Context, _ reconcile.Request) (reconcile.
 	} else if err != nil {
 		return reconcile.Result{}, err
 	}
-	next := newView(sources.Exact(f.sample.assigner), networks.Items, configs.Items)
+	next := newView(sources.Exact(f.sample.proof), networks.Items, configs.Items)
 	hasFinalBalancers := f.addBalancers(next, networks.Items, len(configs.Items))
 	f.publish(next)
 	if !hasFinalBalancers {
@@ -116,30 +119,28 @@ func (f *Finder) Reconcile(ctx context.Context, _ reconcile.Request) (reconcile.
 // optionalSources returns false while one of them may still answer.
 func (f *Finder) optionalSources() (_ *clusterranges.Sources, isSettled bool) {
 	sources := &clusterranges.Sources{}
-	ciliumNodes, nodeAccess := f.ciliumNodes.Read()
-	for name, ranges := range ciliumNodes {
-		sources.AddCiliumNode(name, ranges)
+	settled := []bool{
+		f.services.feed(func(_ string, ranges []netip.Prefix) { sources.AddServiceCIDR(ranges) }),
+		f.apiServers.feed(func(_ string, servers []netip.Prefix) {
+			for _, server := range servers {
+				sources.AddAPIServer(server.Addr())
+			}
+		}),
+		f.ciliumNodes.feed(sources.AddCiliumNode),
+		f.ciliumConfig.feed(func(_ string, modes []clusterranges.CiliumMode) { sources.SetCiliumMode(modes[0]) }),
+		f.calicoPools.feed(func(_ string, ranges []netip.Prefix) { sources.AddCalicoPool(ranges) }),
+		f.calicoBlocks.feed(func(_ string, blocks []clusterranges.CalicoBlock) { sources.AddCalicoBlocks(blocks) }),
 	}
-	serviceCIDRs, serviceAccess := f.services.Read()
-	for _, ranges := range serviceCIDRs {
-		sources.AddServiceCIDR(ranges)
-	}
-	endpointSlices, serverAccess := f.apiServers.Read()
-	for _, servers := range endpointSlices {
-		for _, server := range servers {
-			sources.AddAPIServer(server.Addr())
-		}
-	}
-	return sources, nodeAccess.IsSettled() && serviceAccess.IsSettled() && serverAccess.IsSettled()
+	return sources, !slices.Contains(settled, false)
 }
 
 // renewSample fails if the API server may answer later, so that agents keep the list that they have.
 func (f *Finder) renewSample(ctx context.Context, sources *clusterranges.Sources) error {
-	candidates := sources.Assigners()
+	candidates := sources.Candidates()
 	if slices.Equal(candidates, f.sample.candidates) && time.Now().Before(f.sample.expires) {
 		return nil
 	}
-	assigner, isProven, err := sources.FindAssigner(ctx, f.api.CoreV1())
+	proof, err := sources.Prove(ctx, f.api.CoreV1())
 	f.podRefusals.Note(err)
 	switch {
 	case err == nil:
@@ -151,11 +152,11 @@ func (f *Finder) renewSample(ctx context.Context, sources *clusterranges.Sources
 	default:
 		return err
 	}
-	interval := inconclusiveInterval
-	if isProven {
-		interval = sampleInterval
+	interval := sampleInterval
+	if proof.IsGuess {
+		interval = inconclusiveInterval
 	}
-	f.sample = sample{candidates, assigner, time.Now().Add(interval)}
+	f.sample = sample{candidates, proof, time.Now().Add(interval)}
 	return nil
 }
 
@@ -163,7 +164,7 @@ func (f *Finder) publish(next *view) {
 	last := f.current.Swap(next)
 	if last == nil || last.list.Format() != next.list.Format() {
 		f.Logger.Info("Found the cluster's ranges",
-			"pods", next.list.Pods, "services", next.list.Services, "nodes", next.list.Nodes)
+			"pods", next.list.Pods, "services", next.list.Services, "nodes", next.list.Nodes, "gap", next.list.Gap)
 	}
 	if last == nil || !last.hasListsOf(next) {
 		f.listsChanged.Notify()

@@ -6,7 +6,6 @@ package ranges
 import (
 	"context"
 	"log/slog"
-	"net/netip"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -20,15 +19,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 )
 
-// optionalWatch follows the ranges of a resource that the finder can do without.
-type optionalWatch struct {
-	summaries.Optional[netip.Prefix]
-	source summaries.Source[unstructured.Unstructured, netip.Prefix]
+// optionalWatch follows the entries E of a resource that the finder can do without.
+type optionalWatch[E comparable] struct {
+	summaries.Optional[E]
+	source summaries.Source[unstructured.Unstructured, E]
 }
 
-func newOptionalWatch(log *slog.Logger, objects dynamic.ResourceInterface, selector fields.Selector,
-	rangesOf func(*unstructured.Unstructured) []netip.Prefix,
-) *optionalWatch {
+func newOptionalWatch[E comparable](log *slog.Logger, objects dynamic.ResourceInterface, selector fields.Selector,
+	entriesOf func(*unstructured.Unstructured) []E,
+) *optionalWatch[E] {
 	list := func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 		options.FieldSelector = selector.String()
 		return objects.List(ctx, options)
@@ -37,15 +36,25 @@ func newOptionalWatch(log *slog.Logger, objects dynamic.ResourceInterface, selec
 		options.FieldSelector = selector.String()
 		return objects.Watch(ctx, options)
 	}
-	return &optionalWatch{source: summaries.Source[unstructured.Unstructured, netip.Prefix]{
-		API: &cache.ListWatch{ListWithContextFunc: list, WatchFuncWithContext: follow}, Entries: rangesOf, Logger: log,
+	return &optionalWatch[E]{source: summaries.Source[unstructured.Unstructured, E]{
+		API: &cache.ListWatch{ListWithContextFunc: list, WatchFuncWithContext: follow}, Entries: entriesOf,
+		Logger: log, MayBeMissing: true,
 		Problem: "Cannot read some of the cluster's ranges", Grant: "apply the operator's present ClusterRole",
 	}}
 }
 
 // Start implements [source.Source].
-func (w *optionalWatch) Start(ctx context.Context, q queue) error {
+func (w *optionalWatch[E]) Start(ctx context.Context, q queue) error {
 	w.Changed = func() { findSoon(q) }
 	go panics.Guard(func() { w.source.Fill(ctx, &w.Optional) })()
 	return nil
+}
+
+// feed passes each object's key and entries to add. It returns false while the resource may still answer.
+func (w *optionalWatch[E]) feed(add func(key string, entries []E)) (isSettled bool) {
+	all, access := w.Read()
+	for key, entries := range all {
+		add(key, entries)
+	}
+	return access.IsSettled()
 }

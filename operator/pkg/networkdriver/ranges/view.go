@@ -60,11 +60,11 @@ func newView(exact clusterranges.Exact, networks []network, configs []nodeconfig
 		}
 	}
 	v.list = exact.List(networks, clusterranges.ParsePrefixes(slices.Collect(maps.Keys(nodeSubnets))))
-	v.needsPodRange = lacksValue && !exact.HasAllPodsIn(v.list)
+	v.needsPodRange = lacksValue && v.list.Gap.LacksPods()
 	for subnet := range podSubnets {
 		v.addPodSubnet(subnet)
 	}
-	for i := range networks {
+	for i := range networks { // [Finder.Report] repeats this for a network that is newer than the view.
 		if overlaps := exact.Overlaps(&networks[i].Spec); len(overlaps) > 0 {
 			v.ofNetworks[networks[i].Name] = overlaps[0]
 		}
@@ -93,6 +93,7 @@ func (v *view) hasListsOf(other *view) bool {
 
 func (v *view) hasReportsOf(other *view) bool {
 	return maps.Equal(v.ofNetworks, other.ofNetworks) && v.needsPodRange == other.needsPodRange &&
+		v.list.Gap == other.list.Gap &&
 		slices.Equal(v.exact.Services, other.exact.Services)
 }
 
@@ -114,29 +115,42 @@ func (v *view) listFor(config *nodeconfigs.NodeConfig) clusterranges.List {
 	return list
 }
 
-// Reasons of the condition ClusterOverlap.
-const (
-	reasonSubnetOverlaps  = "SubnetOverlaps"
-	reasonPodRangeUnknown = "PodRangeUnknown"
-)
+// reasonPodRangeUnknown is a reason of the condition ClusterOverlap.
+const reasonPodRangeUnknown = "PodRangeUnknown"
 
-// Report sets a network's condition ClusterOverlap. It keeps the stored one until the ranges are known. An overlap stops
-// no pod, because a new node can cause it at any time.
+// WrittenOverlaps returns the overlaps of the subnets in a network's spec, once the ranges are known.
+func (f *Finder) WrittenOverlaps(n *network) (_ []clusterranges.Overlap, isKnown bool) {
+	if len(n.Spec.Subnets) == 0 {
+		return nil, true
+	}
+	v := f.current.Load()
+	if v == nil {
+		return nil, false
+	}
+	return v.exact.Overlaps(&n.Spec), true
+}
+
+// Report sets a network's condition ClusterOverlap. It keeps the stored one until the ranges are known.
 func (f *Finder) Report(n *network) {
 	v := f.current.Load()
 	if v == nil {
 		return
 	}
 	c := metav1.Condition{Type: v2alpha1.ConditionClusterOverlap, ObservedGeneration: n.Generation}
-	if overlap, found := v.ofNetworks[n.Name]; found {
+	overlap, found := v.ofNetworks[n.Name]
+	if written := v.exact.Overlaps(&n.Spec); len(written) > 0 {
+		overlap = written[0]
+		found = true
+	}
+	if found {
 		c.Status = metav1.ConditionTrue
-		c.Reason = reasonSubnetOverlaps
+		c.Reason = v2alpha1.ReasonSubnetOverlaps
 		c.Message = overlap.Message()
 	} else if v.needsPodRange && v.followsLearnedRoutes(&n.Spec) {
 		c.Status = metav1.ConditionUnknown
 		c.Reason = reasonPodRangeUnknown
-		c.Message = problem.Sprintf("the cluster's pod range is unknown, so a route from a DHCP server or a router " +
-			"can cut the network's pods off from other pods").Fix("list that range in the Helm value clusterCIDRs")
+		c.Message = problem.Sprintf("%s, so a route from a DHCP server or a router can cut the network's pods off "+
+			"from other pods", v.list.Gap.Cause()).Fix("list the pod ranges in the Helm value clusterCIDRs")
 	} else {
 		meta.RemoveStatusCondition(&n.Status.Conditions, c.Type)
 		return

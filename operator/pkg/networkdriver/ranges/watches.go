@@ -59,6 +59,12 @@ func Add(mgr manager.Manager, p Params) (*Finder, error) {
 	f.ciliumNodes = newOptionalWatch(p.Logger, ciliumNodes, fields.Everything(), clusterranges.OfCiliumNode)
 	f.apiServers = newOptionalWatch(p.Logger, endpoints.Namespace(metav1.NamespaceDefault),
 		fields.OneTermEqualSelector(metav1.ObjectNameField, "kubernetes"), ofEndpointSlice)
+	f.ciliumConfig = newOptionalWatch(p.Logger, untyped.Resource(corev1.SchemeGroupVersion.WithResource("configmaps")),
+		fields.OneTermEqualSelector(metav1.ObjectNameField, clusterranges.CiliumConfigMap), f.ofCiliumConfig)
+	f.calicoPools = newOptionalWatch(p.Logger, untyped.Resource(clusterranges.CalicoResource("ippools")),
+		fields.Everything(), clusterranges.OfCalicoPool)
+	f.calicoBlocks = newOptionalWatch(p.Logger, untyped.Resource(clusterranges.CalicoResource("blockaffinities")),
+		fields.Everything(), clusterranges.OfBlockAffinity)
 	soon := handler.Funcs{
 		CreateFunc: func(_ context.Context, _ event.CreateEvent, q queue) { findSoon(q) },
 		UpdateFunc: func(_ context.Context, _ event.UpdateEvent, q queue) { findSoon(q) },
@@ -73,6 +79,7 @@ func Add(mgr manager.Manager, p Params) (*Finder, error) {
 		Watches(&nodeconfigs.NodeConfig{}, soon, whenChanged(reportedFields)).
 		Watches(&network{}, soon, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		WatchesRawSource(f.services).WatchesRawSource(f.ciliumNodes).WatchesRawSource(f.apiServers).
+		WatchesRawSource(f.ciliumConfig).WatchesRawSource(f.calicoPools).WatchesRawSource(f.calicoBlocks).
 		WatchesRawSource(ofBalancers).WatchesRawSource(p.Allocations(f.requestForAllocation)).
 		Complete(f)
 	if err != nil {
@@ -97,6 +104,16 @@ func whenChanged[T client.Object](fieldsOf func(T) any) builder.Predicates {
 	return builder.WithPredicates(predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool {
 		return !equality.Semantic.DeepEqual(fieldsOf(e.ObjectOld.(T)), fieldsOf(e.ObjectNew.(T)))
 	}})
+}
+
+// ofCiliumConfig trusts only two namespaces, because a tenant can give a ConfigMap any name.
+func (f *Finder) ofCiliumConfig(config *unstructured.Unstructured) []clusterranges.CiliumMode {
+	mode := clusterranges.OfCiliumConfig(config)
+	isTrusted := config.GetNamespace() == metav1.NamespaceSystem || config.GetNamespace() == f.Namespace
+	if !isTrusted || mode == (clusterranges.CiliumMode{}) {
+		return nil
+	}
+	return []clusterranges.CiliumMode{mode}
 }
 
 func ofServiceCIDR(object *unstructured.Unstructured) []netip.Prefix {

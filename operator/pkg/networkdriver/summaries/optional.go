@@ -45,6 +45,8 @@ type Source[T any, E comparable] struct {
 	Logger  *slog.Logger
 	// Problem is logged when a list fails. Grant is added to it after a refusal, and says how to give the permission.
 	Problem, Grant string
+	// MayBeMissing keeps a resource that the API server does not have out of the log.
+	MayBeMissing bool
 }
 
 // Fill follows the objects until ctx is canceled.
@@ -53,9 +55,13 @@ func (s Source[T, E]) Fill(ctx context.Context, o *Optional[E]) {
 	var logged logging.Problems[metav1.StatusReason]
 	list := func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 		found, err := s.API.ListWithContext(ctx, options)
-		if err == nil {
+		switch {
+		case err == nil:
 			logged.Solved()
-		} else if ctx.Err() == nil {
+		case ctx.Err() != nil:
+		case s.MayBeMissing && apierrors.IsNotFound(err):
+			o.Fail(err)
+		default:
 			s.Logger.Log(ctx, logged.Level(apierrors.ReasonForError(err), slog.LevelWarn), s.message(err), "error", err)
 			o.Fail(err)
 		}

@@ -37,7 +37,7 @@ func defaultRoute(config *nodeConfig) Verdict {
 	case list == nil:
 		return Verdict{State: Waiting, Cause: Unreported, Subject: "the operator has not found the cluster's ranges yet"}
 	case !list.Complete:
-		return Verdict{State: Failed, Cause: Misfit, Detail: clusterranges.ErrUnknown.Error()}
+		return Verdict{State: Failed, Cause: Misfit, Detail: list.Gap.Refusal()}
 	}
 	return Verdict{}
 }

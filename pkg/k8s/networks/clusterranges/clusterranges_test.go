@@ -4,7 +4,6 @@
 package clusterranges
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -14,12 +13,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go4.org/netipx"
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/client-go/kubernetes/fake"
-	clienttesting "k8s.io/client-go/testing"
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -71,11 +64,10 @@ func TestListIsShortAndCoversAllNodes(t *testing.T) {
 
 	slices.SortFunc(scattered, netipx.ComparePrefix)
 	exact := exactWith(scattered...)
-	require.True(t, exact.HasAllPodsIn(list))
 	unrounded := exact.List([]v2alpha1.CiliumNetworkDriverNetwork{networkOf(t, "routes: [{to: 100.0.0.0/8}]")}, nil)
 	require.Len(t, unrounded.Pods, maxPrefixes)
 	require.False(t, unrounded.Complete)
-	require.False(t, exact.HasAllPodsIn(unrounded))
+	require.True(t, unrounded.Gap.LacksPods())
 }
 
 func TestMostNewNodesChangeNoList(t *testing.T) {
@@ -117,54 +109,35 @@ func TestOverlaps(t *testing.T) {
 	}
 }
 
-func TestPodsDecideWhoseRangesCount(t *testing.T) {
-	const ofKubernetes, ofCilium = "10.244.1.0/24", "10.0.0.0/24 10.1.0.0/27"
-	ciliumNode := &unstructured.Unstructured{}
-	require.NoError(t, yaml.Unmarshal([]byte(`spec: {ipam: {podCIDRs: [10.0.0.0/24],
-  pools: {allocated: [{pool: blue, cidrs: [10.1.0.0/27]}]}}}`), &ciliumNode.Object))
-	for name, c := range map[string]struct {
-		hasCilium, isForbidden bool
-		pods, want             string
-	}{
-		"flannel":                    {pods: "10.244.1.2 10.244.1.3", want: ofKubernetes},
-		"no pod yet":                 {want: ofKubernetes},
-		"Calico":                     {pods: "10.244.1.2 10.244.77.3"},
-		"the range of another node":  {pods: "10.244.2.2"},
-		"no permission":              {isForbidden: true},
-		"Cilium":                     {hasCilium: true, pods: "10.1.0.2", want: ofCilium},
-		"Cilium, with an older pod":  {hasCilium: true, pods: "10.0.0.2 10.244.1.2", want: ofCilium},
-		"Cilium, without permission": {hasCilium: true, isForbidden: true, want: ofCilium},
-		"Cilium chained on AWS":      {hasCilium: true, pods: "192.168.7.7"},
-		"Cilium was removed":         {hasCilium: true, pods: "10.244.1.2", want: ofKubernetes},
-	} {
-		api := fake.NewClientset()
-		sources := &Sources{}
-		for node, cidr := range map[string]string{"a": ofKubernetes, "b": "10.244.2.0/24"} {
-			sources.AddNode(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}, Spec: corev1.NodeSpec{PodCIDRs: []string{cidr}}})
+func TestPublicAddressesMakeNoListIncomplete(t *testing.T) {
+	scattered := func(first byte) Exact {
+		exact := exactWith(prefixes("10.244.0.0/24")...)
+		for i := range byte(140) {
+			exact.Nodes = append(exact.Nodes, netip.AddrFrom4([4]byte{first, i, 0, 7}))
 		}
-		if c.hasCilium {
-			sources.AddCiliumNode("a", OfCiliumNode(ciliumNode))
-		}
-		api.PrependReactor("list", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
-			if c.isForbidden {
-				return true, nil, errors.New("forbidden")
-			}
-			list := &corev1.PodList{}
-			for ip := range strings.FieldsSeq(c.pods) {
-				list.Items = append(list.Items, corev1.Pod{
-					Spec: corev1.PodSpec{NodeName: "a"}, Status: corev1.PodStatus{PodIPs: []corev1.PodIP{{IP: ip}}},
-				})
-			}
-			return true, list, nil
-		})
-		assigner, isProven, err := sources.FindAssigner(t.Context(), api.CoreV1())
-		require.Equal(t, c.isForbidden, err != nil, name)
-		require.Equal(t, c.pods != "", isProven, name)
-		want := prefixes(c.want)
-		if c.want == ofKubernetes {
-			want = prefixes(c.want + " 10.244.2.0/24")
-		}
-		slices.SortFunc(want, netipx.ComparePrefix)
-		require.Equal(t, want, sources.Exact(assigner).Pods, name)
+		return exact
 	}
+	exact := scattered(5)
+	server := netip.MustParseAddr("203.0.113.1")
+	exact.Nodes = append(exact.Nodes, server)
+	exact.apiServers = []netip.Addr{server}
+	list := exact.List(nil, nil)
+	require.True(t, list.Complete)
+	require.Len(t, list.Nodes, maxPrefixes)
+	require.Subset(t, list.Nodes, prefixes("10.0.9.11/32 203.0.113.1/32"))
+
+	list = scattered(10).List(nil, nil)
+	require.False(t, list.Complete)
+	require.Contains(t, list.Gap.Refusal(), "more than 128 subnets")
+}
+
+func TestPoolProtectsRoutesAndOnlyBlocksOverlap(t *testing.T) {
+	exact := exactWith(prefixes("192.168.200.0/26")...)
+	exact.pools = prefixes("192.168.0.0/16")
+	networks := []v2alpha1.CiliumNetworkDriverNetwork{
+		networkOf(t, "{subnets: [{cidr: 192.168.0.0/18}], routes: [{to: 192.0.0.0/8}]}"),
+	}
+	require.Equal(t, prefixes("192.168.64.0/18 192.168.128.0/17"), exact.List(networks, nil).Pods)
+	require.Empty(t, exact.Overlaps(&networks[0].Spec))
+	require.Len(t, exact.Overlaps(new(networkOf(t, "subnets: [{cidr: 192.168.200.0/24}]").Spec)), 1)
 }

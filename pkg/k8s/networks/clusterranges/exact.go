@@ -18,7 +18,14 @@ type Exact struct {
 	// Pods are the ranges of single nodes. They are empty if the pod range is unknown.
 	Pods     []netip.Prefix
 	Services []netip.Prefix
-	Nodes    []netip.Addr
+	// Nodes includes the API servers.
+	Nodes []netip.Addr
+
+	// pools are the ranges from which nodes will take further pod ranges, if those are known.
+	pools      []netip.Prefix
+	apiServers []netip.Addr
+	// gap says why Pods lacks some pods.
+	gap Gap
 }
 
 // Overlap returns the lowest range that a subnet overlaps. The nodes' own LAN overlaps none: the nodes already tell its
@@ -60,28 +67,48 @@ const (
 
 // List returns the part of a list that all nodes have in common. nodeSubnets are those that agents have reported.
 func (e Exact) List(networks []v2alpha1.CiliumNetworkDriverNetwork, nodeSubnets []netip.Prefix) List {
-	l := List{Services: e.Services, Nodes: e.subnetsOfNodes(nodeSubnets)}
-	spared := slices.Concat(l.Nodes, writtenIn(networks))
+	nodes := e.subnetsOfNodes(nodeSubnets)
+	spared := slices.Concat(nodes, writtenIn(networks))
+	var pods []netip.Prefix
 	for bits := roundingBits; bits <= maxRoundingBits; bits += roundingBits {
-		l.Pods = rounded(e.Pods, bits, spared)
-		if len(l.Pods) <= maxPrefixes {
+		pods = e.widened(bits, spared)
+		if len(pods) <= maxPrefixes {
 			break
 		}
 	}
-	l.Complete = true
-	for _, ranges := range []*[]netip.Prefix{&l.Pods, &l.Services, &l.Nodes} {
-		if len(*ranges) == 0 || len(*ranges) > maxPrefixes {
-			l.Complete = false
-		}
-		*ranges = (*ranges)[:min(len(*ranges), maxPrefixes)]
+	vital, public := e.splitOffPublic(nodes)
+
+	l := List{Pods: firstOf(pods), Services: firstOf(e.Services), Nodes: firstOf(slices.Concat(vital, public))}
+	slices.SortFunc(l.Nodes, netipx.ComparePrefix)
+	switch {
+	case len(pods) == 0:
+		l.Gap = GapPods
+	case e.gap != "":
+		l.Gap = e.gap
+	case len(pods) > maxPrefixes:
+		l.Gap = GapManyPodRanges
+	case len(e.Services) == 0 || len(e.Services) > maxPrefixes:
+		l.Gap = GapServices
+	case len(nodes) == 0 || len(vital) > maxPrefixes:
+		l.Gap = GapNodes
 	}
+	l.Complete = l.Gap == ""
 	return l
 }
 
-// HasAllPodsIn reports whether the pod range is known, and has had room in a list.
-func (e Exact) HasAllPodsIn(l List) bool {
-	// Both are sorted, and a list loses its end.
-	return len(e.Pods) > 0 && slices.ContainsFunc(l.Pods, e.Pods[len(e.Pods)-1].Overlaps)
+func firstOf(ranges []netip.Prefix) []netip.Prefix { return ranges[:min(len(ranges), maxPrefixes)] }
+
+// splitOffPublic separates the nodes' public addresses, which a list may lack. A cloud scatters them, so that a large
+// cluster has more than a list can hold, and a router of any network reaches them.
+func (e Exact) splitOffPublic(nodes []netip.Prefix) (vital, public []netip.Prefix) {
+	for _, p := range nodes {
+		if p.Addr().IsPrivate() || slices.ContainsFunc(e.apiServers, p.Contains) {
+			vital = append(vital, p)
+		} else {
+			public = append(public, p)
+		}
+	}
+	return vital, public
 }
 
 // subnetsOfNodes has whole subnets, so that a new node on a known LAN changes no list.
@@ -118,19 +145,38 @@ func writtenIn(networks []v2alpha1.CiliumNetworkDriverNetwork) (written []netip.
 	return slices.DeleteFunc(written, func(p netip.Prefix) bool { return p.Bits() <= 0 })
 }
 
-// rounded widens each range by some bits, but not into the spared prefixes.
-func rounded(ranges []netip.Prefix, bits int, spared []netip.Prefix) []netip.Prefix {
+// widened returns the pod ranges with room for more nodes, but not in the spared prefixes. A range in a pool grows to
+// that pool, and any other by some bits.
+func (e Exact) widened(bits int, spared []netip.Prefix) []netip.Prefix {
 	var all netipx.IPSetBuilder
-	for _, r := range ranges {
-		all.AddPrefix(netip.PrefixFrom(r.Addr(), max(r.Bits()-bits, min(r.Bits(), widestRounded))).Masked())
+	for _, r := range e.Pods {
+		if !slices.ContainsFunc(e.pools, r.Overlaps) {
+			all.AddPrefix(netip.PrefixFrom(r.Addr(), max(r.Bits()-bits, min(r.Bits(), widestRounded))).Masked())
+		}
 	}
 	for _, prefix := range spared {
 		all.RemovePrefix(prefix)
 	}
-	for _, r := range ranges {
+	for _, pool := range e.pools {
+		all.AddSet(withoutSpared(pool, spared))
+	}
+	for _, r := range e.Pods {
 		all.AddPrefix(r)
 	}
 	return setOf(&all).Prefixes()
+}
+
+// withoutSpared keeps a pool in few pieces. A route that is wider than the pool takes none of it anyway, and a node's
+// single address belongs on eth0 too.
+func withoutSpared(pool netip.Prefix, spared []netip.Prefix) *netipx.IPSet {
+	var rest netipx.IPSetBuilder
+	rest.AddPrefix(pool)
+	for _, prefix := range spared {
+		if ipspec.Covers(pool, prefix) && !prefix.IsSingleIP() {
+			rest.RemovePrefix(prefix)
+		}
+	}
+	return setOf(&rest)
 }
 
 // widestRounded keeps rounding within the largest private range of IPv4.

@@ -31,16 +31,59 @@ type List struct {
 	Nodes []netip.Prefix `json:"nodes,omitempty"`
 	// Complete is true if the three fields above are all known, and none was too long.
 	Complete bool `json:"complete,omitempty"`
+	// Gap says why the list is not complete.
+	Gap Gap `json:"gap,omitempty"`
 	// Balancers are the addresses of LoadBalancer Services in the subnets of this node.
 	Balancers []netip.Addr `json:"balancers,omitempty"`
 	// Overlaps are those of the subnets of this node's pods.
 	Overlaps []Overlap `json:"overlaps,omitempty"`
 }
 
+// Gap is a reason why a list is not complete.
+type Gap string
+
+// The gaps.
+const (
+	GapPods          Gap = "pods"
+	GapClusterMesh   Gap = "clusterMesh"
+	GapManyPodRanges Gap = "manyPodRanges"
+	GapServices      Gap = "services"
+	GapNodes         Gap = "nodes"
+)
+
+// LacksPods reports whether some pods may be outside the list's ranges.
+func (g Gap) LacksPods() bool { return g == GapPods || g == GapClusterMesh || g == GapManyPodRanges }
+
+// Cause describes the gap.
+func (g Gap) Cause() string {
+	switch g {
+	case GapPods:
+		return "the cluster's pod range is unknown"
+	case GapClusterMesh:
+		return "Cilium has a cluster-id, and the pod ranges of a Cluster Mesh's other clusters are unknown"
+	case GapManyPodRanges:
+		return fmt.Sprintf("the cluster has more than %d separate pod ranges", maxPrefixes)
+	case GapServices:
+		return fmt.Sprintf("the cluster has no ServiceCIDR that the operator can read, or more than %d", maxPrefixes)
+	case GapNodes:
+		return fmt.Sprintf("the nodes have no addresses, or private ones in more than %d subnets", maxPrefixes)
+	}
+	return "the operator has not found them all"
+}
+
+const (
+	unknownCause = "a preferred route would cut the pod off from the cluster, whose ranges are unknown"
+	unknownFix   = "ask an administrator to list the node, pod and Service ranges in the Helm value clusterCIDRs " +
+		"(--cluster-cidrs)"
+)
+
 // ErrUnknown refuses a preferred route on a node that has neither a complete list nor clusterCIDRs.
-var ErrUnknown = problem.Errorf("a preferred route would cut the pod off from the cluster, whose ranges are unknown").
-	Fix("ask an administrator to list the node, pod and Service ranges in the Helm value clusterCIDRs " +
-		"(--cluster-cidrs)")
+var ErrUnknown = problem.Errorf(unknownCause).Fix(unknownFix)
+
+// Refusal is the message of [ErrUnknown] with the cause of the gap.
+func (g Gap) Refusal() string {
+	return problem.Sprintf("%s: %s", unknownCause, g.Cause()).Fix(unknownFix)
+}
 
 // Format returns the annotation's value.
 func (l List) Format() string {
