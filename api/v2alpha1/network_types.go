@@ -198,8 +198,8 @@ type CiliumNetworkDriverNetworkSpec struct {
 	ReachableFromNode bool `json:"reachableFromNode,omitempty"`
 
 	// duplicateAddressDetection probes for other hosts that have a pod's address. If it is unset, a pod probes for
-	// 200 ms before its containers start, unless its address is from ranges or staticRanges. Report only reports a
-	// conflict. Prevent probes every address first, and starts no pod without a conclusive probe.
+	// 200 ms before its containers start. Report only reports a conflict, and delays no pod. Prevent starts no pod
+	// without a conclusive probe.
 	//
 	// +optional
 	DuplicateAddressDetection DuplicateAddressDetection `json:"duplicateAddressDetection,omitempty"`

@@ -28,13 +28,13 @@ import (
 
 var podCounts = flag.String("pods", "", "The numbers of pods of BenchmarkPeers or BenchmarkIdle, such as 1,50")
 
-var peerRows = flag.String("peers", "default-paused,range-paused,slices-paused,default,range,slices,plain",
+var peerRows = flag.String("peers", "default-paused,report-paused,slices-paused,default,report,slices,plain",
 	"The rows of BenchmarkPeers")
 
 // peerRatios lists the rows that are divided by each other, if both are measured.
 var peerRatios = [][2]string{
-	{"default-paused", "slices-paused"}, {"default-paused", "range-paused"},
-	{"default", "slices"}, {"range", "slices"}, {"compared", "slices"},
+	{"default-paused", "slices-paused"}, {"default-paused", "report-paused"},
+	{"default", "slices"}, {"report", "slices"}, {"compared", "slices"},
 }
 
 // numbersOfPods returns the numbers of the flag, or else the defaults.
@@ -114,7 +114,7 @@ func BenchmarkPeers(b *testing.B) {
 		require.NoError(b, c.create("/api/v1/nodes", `{metadata: {name: `+otherNode+strings.Repeat("x", i)+`}}`))
 	}
 	rows := strings.Split(*peerRows, ",")
-	sides := map[string]contender{"default": probingDriver{driver, subnet}, "range": driver}
+	sides := map[string]contender{"default": probingDriver{driver}, "report": driver}
 	var sliced *whereabouts
 	if strings.Contains(*peerRows, "slices") || slices.Contains(rows, "plain") { // Its first build takes minutes.
 		sides["plain"], sliced = c.installWhereabouts(subnet, sliceBits)

@@ -65,19 +65,15 @@ type realPod struct {
 }
 
 // installRealDriver installs the driver for macvlan interfaces in the subnet, but starts no agent. The subnet is one
-// range, so pods wait for no probe.
+// range, and its mode Report makes no pod wait for a probe.
 func (c *cluster) installRealDriver(subnet netip.Prefix) *realDriver {
-	return c.installRealDriverWith(asRange(subnet))
+	return c.installRealDriverWith(fmt.Sprintf(`{cidr: %s, ranges: [{from: %s, to: %s}]}`,
+		subnet, subnet.Addr().Next(), netipx.PrefixLastIP(subnet).Prev()))
 }
 
-func asRange(subnet netip.Prefix) string {
-	return fmt.Sprintf(`{cidr: %s, ranges: [{from: %s, to: %s}]}`,
-		subnet, subnet.Addr().Next(), netipx.PrefixLastIP(subnet).Prev())
-}
-
-// setSubnet replaces the network's subnet with one in YAML.
-func (c *cluster) setSubnet(subnet string) {
-	patch, err := yaml.YAMLToJSON([]byte(`{spec: {subnets: [` + subnet + `]}}`))
+// setDetection replaces the network's duplicateAddressDetection with a value in YAML.
+func (c *cluster) setDetection(mode string) {
+	patch, err := yaml.YAMLToJSON([]byte(`{spec: {duplicateAddressDetection: ` + mode + `}}`))
 	require.NoError(c.tb, err)
 	require.NoError(c.tb, c.admin.RESTClient().Patch(kubetypes.MergePatchType).
 		AbsPath(customAPI, "v2alpha1", v2alpha1.NetworkResource, network).Body(patch).Do(c.tb.Context()).Error())
@@ -86,28 +82,25 @@ func (c *cluster) setSubnet(subnet string) {
 	})
 }
 
-// probingDriver is the driver on a network without a range, whose pods wait for a probe.
-type probingDriver struct {
-	*realDriver
-	subnet netip.Prefix
-}
+// probingDriver is the driver on a network without a mode, whose pods wait for a probe.
+type probingDriver struct{ *realDriver }
 
 func (d probingDriver) name() string { return d.realDriver.name() + " with the probe" }
 
 func (d probingDriver) schedule(sandboxes []*sandbox) {
-	d.setSubnet(fmt.Sprintf(`{cidr: %s}`, d.subnet))
+	d.setDetection("null")
 	d.realDriver.schedule(sandboxes)
 }
 
 func (d probingDriver) awaitReleased(taken int) {
 	d.realDriver.awaitReleased(taken)
-	d.setSubnet(asRange(d.subnet))
+	d.setDetection("Report")
 }
 
 // installRealDriverWith is [cluster.installRealDriver] for a subnet in YAML.
 func (c *cluster) installRealDriverWith(subnet string) *realDriver {
 	require.NotEmpty(c.tb, *agentProgram, "Run this benchmark with make, which sets -agent.")
-	return c.installForMacvlan(`subnets: [` + subnet + `]`)
+	return c.installForMacvlan(`duplicateAddressDetection: Report, subnets: [` + subnet + `]`)
 }
 
 func (c *cluster) installForMacvlan(networkFields string) *realDriver {

@@ -127,8 +127,8 @@ func (c *Cluster) checkAddresses(ctx context.Context, s *state, n *network) (war
 	return append(warnings, c.checkLoadBalancers(ctx, s, &n.Spec)...)
 }
 
-// protectHosts warns if other hosts are likely to have some of the pods' addresses. If those are in a range, which pods
-// would take without a probe, it sets the mode Prevent.
+// protectHosts warns if other hosts are likely to have some of the pods' addresses. If those are in a range, it sets
+// the mode Prevent, because the default trusts a range behind a router with proxy ARP.
 func protectHosts(n *network, addresses map[netip.Addr]string) (warnings []string) {
 	spec := &n.Spec
 	flags := fixedFlagsOf(n)

@@ -119,7 +119,7 @@ func TestFirstProbeFollowsTheNetworkAndIsNotStored(t *testing.T) {
 		probes  bool
 	}{
 		{"", "10.0.0.1/24", true}, {"Report", "10.0.0.1/24", false},
-		{"", "10.0.0.10/24", false}, {"", "10.0.0.53/24", false},
+		{"", "10.0.0.10/24", true}, {"", "10.0.0.53/24", true}, {"Report", "10.0.0.53/24", false},
 	} {
 		spec := &v2alpha1.CiliumNetworkDriverNetworkSpec{DuplicateAddressDetection: test.mode,
 			Subnets: []v2alpha1.NetworkSubnet{{
@@ -134,7 +134,7 @@ func TestFirstProbeFollowsTheNetworkAndIsNotStored(t *testing.T) {
 		config.Joined.Addresses = []netip.Prefix{address}
 		require.Equal(t, test.probes, config.ProbesFirst(), test)
 		reader := &fakeReader{networks: map[string]*v2alpha1.CiliumNetworkDriverNetworkSpec{"lan": spec}}
-		require.Equal(t, test.probes, newResolver(reader).FirstProbe(t.Context(), "lan").Covers(address), test)
+		require.Equal(t, test.probes, !newResolver(reader).FirstProbe(t.Context(), "lan").Never, test)
 	}
 	require.Equal(t, map[string]bool{`{"joined":{}}`: true}, stored)
 }

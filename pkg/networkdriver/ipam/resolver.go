@@ -97,8 +97,9 @@ func (r *Resolver) Resolve(ctx context.Context, queries []Query) ([]*types.Netwo
 	return found, nil
 }
 
-// FirstProbe returns the present [types.FirstProbe] of a prepared device's network. Without an answer, no address
-// counts as set aside: the probe is harmless, and a pod must be able to start again after its network was deleted.
+// FirstProbe returns the present [types.FirstProbe] of a prepared device's network. Without an answer, it is that of
+// a network without a mode: the probe is harmless, and a pod must be able to start again after its network was
+// deleted.
 func (r *Resolver) FirstProbe(ctx context.Context, network string) types.FirstProbe {
 	const maxWait = 2 * time.Second // The attach must also work while the API server is down.
 	ctx, cancel := context.WithTimeout(ctx, maxWait)

@@ -92,7 +92,7 @@ func TestResolve(t *testing.T) {
 	})
 	require.NoError(t, err)
 	for _, n := range found {
-		require.True(t, n.FirstProbe.Covers(netip.MustParsePrefix("192.0.2.1/24")), "an address that a pod brings")
+		require.False(t, n.FirstProbe.Never)
 		n.FirstProbe = nil
 	}
 	storage := &types.Network{VLAN: 7, VLANPriority: 3, VLANProtocol: "802.1ad", MTU: 9000,

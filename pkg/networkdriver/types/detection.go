@@ -18,14 +18,13 @@ func (c DeviceConfig) ProbesFirst() bool {
 	}
 	first := c.Joined.FirstProbe
 	vm := c.VirtualMachine()
-	addresses := c.onNetwork()
 	switch {
 	case vm != nil && vm.Target && c.guestMayHaveAddresses():
 		return false
 	case first == nil: // The agent has restarted, and only the network can tell that no probe is due.
 		return true
 	}
-	return c.UsesDHCP() && !first.Never || slices.ContainsFunc(addresses, first.Covers)
+	return !first.Never
 }
 
 // onNetwork returns the addresses, except a lease, of a device that has joined a network.

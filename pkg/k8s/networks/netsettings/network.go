@@ -125,15 +125,15 @@ type VirtualMachine struct {
 	Inherited bool `json:"inherited,omitempty"`
 }
 
-// FirstProbe says which addresses a pod probes before its containers start, unless the mode is Prevent or Off.
+// FirstProbe says how a pod probes before its containers start, unless the mode is Prevent or Off.
 type FirstProbe struct {
 	// Never is true in the mode Report.
 	Never bool
-	// SetAside holds the ranges that an administrator has kept free of other hosts. It may be nil.
-	SetAside *netipx.IPSet
+	// Ranges holds the addresses that an administrator has chosen for pods. It may be nil.
+	Ranges *netipx.IPSet
 }
 
-// Covers reports whether the address is probed.
-func (f FirstProbe) Covers(address netip.Prefix) bool {
-	return !f.Never && (f.SetAside == nil || !f.SetAside.Contains(address.Addr()))
+// IsInRange reports whether an administrator has chosen the address for pods.
+func (f FirstProbe) IsInRange(addr netip.Addr) bool {
+	return f.Ranges != nil && f.Ranges.Contains(addr)
 }

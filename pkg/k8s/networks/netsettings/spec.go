@@ -107,7 +107,7 @@ func FirstProbeOf(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *FirstProbe {
 			ranges = append(ranges, r.From+"-"+r.To)
 		}
 	}
-	return &FirstProbe{SetAside: ipspec.ValidSet(ranges)}
+	return &FirstProbe{Ranges: ipspec.ValidSet(ranges)}
 }
 
 // linkSettings returns nil if the network sets no link settings, so that older agents can read the device's record.

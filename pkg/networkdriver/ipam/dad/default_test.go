@@ -5,6 +5,7 @@ package dad
 
 import (
 	"errors"
+	"log/slog"
 	"net/netip"
 	"testing"
 
@@ -17,10 +18,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// withoutMode returns a node whose network has no mode, and has set these addresses aside.
-func withoutMode(addresses []netip.Prefix, setAside ...string) *node {
+// withoutMode returns a node whose network has no mode, and has these ranges.
+func withoutMode(addresses []netip.Prefix, ranges ...string) *node {
 	n := newNode("", addresses)
-	n.row.Config.Joined.FirstProbe = &types.FirstProbe{SetAside: ipspec.ValidSet(setAside)}
+	n.row.Config.Joined.FirstProbe = &types.FirstProbe{Ranges: ipspec.ValidSet(ranges)}
 	return n
 }
 
@@ -49,15 +50,38 @@ func TestDefaultTakesOtherAddresses(t *testing.T) {
 	require.Equal(t, free, n.row.Config.Joined.Addresses)
 }
 
-func TestDefaultSkipsRanges(t *testing.T) {
-	n := withoutMode(free, "192.0.2.0/24")
-	n.answers = func(netip.Addr) bool { return false }
+func TestAddressFromARangeIsProbed(t *testing.T) {
+	const inRange = "192.0.2.0/24"
+	isPrinter := func(a netip.Addr) bool { return a == taken[0].Addr() }
+	n := withoutMode(taken[:1], inRange)
+	n.answers = isPrinter
 	require.NoError(t, n.attach(t))
-	require.Equal(t, []string{"2001:db8::6"}, n.probed)
+	require.NotEqual(t, taken[:1], n.row.Config.Joined.Addresses)
 	require.Equal(t, Timeouts{brief.Answers, brief.Carrier, true}, n.timeouts)
 
-	require.False(t, withoutMode(taken[:1], "192.0.2.0/24").request(taken[0]).row.Config.ProbesFirst())
-	n = withoutMode(taken)
+	n = withoutMode(taken[:1], inRange).request(taken[0])
+	n.answers = isPrinter
+	require.ErrorContains(t, n.attach(t), "the claim requests that address")
+}
+
+func TestAddressFromARangeStaysBehindProxyARP(t *testing.T) {
+	const inRange = "192.0.2.0/24"
+	for name, n := range map[string]*node{
+		"retained": withoutMode(taken[:1], inRange), "fixed": withoutMode(taken[:1], inRange).request(taken[0]),
+	} {
+		n.answers = func(netip.Addr) bool { return true }
+		require.NoError(t, n.attach(t), name)
+		require.Equal(t, taken[:1], n.row.Config.Joined.Addresses, name)
+		result, _ := Reporter{Logger: slog.New(slog.DiscardHandler), Probes: n, Events: n}.Report(t.Context(), n.row)
+		require.Contains(t, result.Conflicts, "seems to answer every probe", name)
+	}
+	n := withoutMode(taken[:1]).request(taken[0])
+	n.answers = func(netip.Addr) bool { return true }
+	require.ErrorContains(t, n.attach(t), "seems to answer every probe", "nobody has chosen this address for pods")
+}
+
+func TestTargetOfMigrationDoesNotProbe(t *testing.T) {
+	n := withoutMode(taken)
 	n.row.Config.Joined.VirtualMachine = &types.VirtualMachine{Target: true}
 	require.False(t, n.row.Config.ProbesFirst(), "the guest has the addresses on another node")
 }

@@ -77,15 +77,17 @@ func (p *Preventer) Run(ctx context.Context, row *tables.DRAAllocation, save fun
 		a.row = a.row.With(func(r *tables.DRAAllocation) { r.Config.Joined = network })
 		return save(network)
 	}
-	var first types.FirstProbe
 	if known := row.Config.Joined.FirstProbe; known != nil {
-		first = *known
+		a.first = *known
 	} else if !a.isStrict {
-		first = p.Networks.FirstProbe(ctx, row.Config.Network)
+		a.first = p.Networks.FirstProbe(ctx, row.Config.Network)
+	}
+	if a.first.Never {
+		return nil
 	}
 	for families := []types.Family{types.IPv4, types.IPv6}; len(families) > 0; {
 		unprobed := slices.DeleteFunc(slices.Clone(a.row.Config.InPod().Addresses), func(address netip.Prefix) bool {
-			return !first.Covers(address) || !slices.Contains(families, types.FamilyOf(address.Addr()))
+			return !slices.Contains(families, types.FamilyOf(address.Addr()))
 		})
 		conflicts, err := a.probe(ctx, unprobed)
 		if err != nil {
@@ -106,6 +108,7 @@ type attempt struct {
 	save func(*types.Network) error
 	// isStrict is true in the mode Prevent.
 	isStrict bool
+	first    types.FirstProbe
 	// rounds counts the calls of probe.
 	rounds          int
 	conflictsByHost map[string]int
@@ -136,6 +139,11 @@ func (a *attempt) probe(ctx context.Context, addresses []netip.Prefix) ([]Confli
 func (a *attempt) replaceAll(ctx context.Context, conflicts []Conflict) (replaced []types.Family, _ error) {
 	network := a.row.Config.Network
 	for _, c := range conflicts {
+		// Such a host says nothing about an address that an administrator has chosen, and the pod may depend on having
+		// this very one.
+		if !a.isStrict && a.first.IsInRange(c.Address) && answersEveryProbe(ctx, a.Probes, a.row, c) {
+			continue
+		}
 		err := a.replace(ctx, c)
 		if _, isLast := errors.AsType[lastAddressError](err); isLast && !a.isStrict {
 			continue
