@@ -46,19 +46,20 @@ func checkReachable(dev types.Device, cfg types.DeviceConfig) error {
 }
 
 // Lower returns the host's interface directly below the subinterface, whatever its name is now. It returns nil if that
-// interface is gone, or if the device is known only from its claim's status.
+// interface is gone.
 func (l *link) Lower(h *rtlink.Conn, a *types.Attachment) (netlink.Link, error) {
-	if l.placement == nil {
-		return nil, nil
-	}
-	if index, isKnown := l.kernel.state.lowers.Load(l.name); isKnown {
+	// A device without a placement is known only from its claim's status, whose name for it could be another pod's.
+	isTrusted := l.placement != nil
+	if index, isKnown := l.kernel.state.lowers.Load(l.name); isKnown && isTrusted {
 		return h.ByIndex(index.(int))
 	}
 	index, err := l.readLower(a)
 	if index == 0 {
 		return nil, err
 	}
-	l.kernel.state.lowers.LoadOrStore(l.name, index)
+	if isTrusted {
+		l.kernel.state.lowers.LoadOrStore(l.name, index)
+	}
 	return h.ByIndex(index)
 }
 

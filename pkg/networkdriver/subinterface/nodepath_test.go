@@ -80,6 +80,7 @@ func TestLowerIsNoInterfaceOfThePod(t *testing.T) {
 func TestLower(t *testing.T) {
 	h := newHost(t, types.DeviceManagerTypeMacvlan)
 	p := h.run("a", "bridge", types.DeviceConfig{PodIfName: "net1"})
+	other := h.run("b", "bridge", types.DeviceConfig{PodIfName: "net1"})
 	conn, err := h.k.open()
 	require.NoError(t, err)
 	defer conn.Close()
@@ -96,5 +97,9 @@ func TestLower(t *testing.T) {
 	require.NoError(t, err)
 	lower, err := untrusted.(*link).Lower(conn, p.Attachment)
 	require.NoError(t, err)
-	require.Nil(t, lower)
+	require.Equal(t, "renamed", lower.Attrs().Name, "the kernel knows it without the journal")
+
+	lower, err = untrusted.(*link).Lower(conn, other.Attachment)
+	require.NoError(t, err)
+	require.Nil(t, lower, "the record is that of another pod's interface")
 }
