@@ -280,7 +280,7 @@ func (s *session) buildExecutor(managers []device.Manager, addresses addressing,
 		Rules:       s.rules, Restarts: s.Consumers.Restarts, VM: vms.Of,
 		MayChangeMAC: mayChangeMAC, RefusedHandlers: executor.Handlers(a.Config.RefusedRuntimeHandlers),
 		Events: a.Events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
-		RDMAFiles: s.rdmaFiles, WasUnprivileged: s.Consumers.WasUnprivileged,
+		RDMAFiles: s.rdmaFiles, Administers: s.Consumers.Administers, WasUnprivileged: s.Consumers.WasUnprivileged,
 	}, a.metrics.moves)
 }
 

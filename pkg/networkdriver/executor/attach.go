@@ -63,7 +63,7 @@ func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation,
 			// The pod of a restored row may come from the claim's status, which is untrusted.
 			return fmt.Errorf("%s: the claim is not in the namespace of pod %s", row.Describe(), s.Pod())
 		case !attachedTo(row, s.ID) || row.Progress.Incomplete:
-			moves = append(moves, e.forGuest(begin(row)))
+			moves = append(moves, e.forPod(begin(row)))
 		}
 	}
 	if err := e.enter(ctx, claimsOf(rows), moves, s, caller, confirming); err != nil {

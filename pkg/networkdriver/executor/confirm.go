@@ -72,7 +72,7 @@ func (e *Executor) beginConfirmation(ctx context.Context, held *Claim, sandboxes
 	var moves []*move
 	for _, row := range rows {
 		if e.confirmsAhead(row) {
-			moves = append(moves, e.forGuest(begin(row)))
+			moves = append(moves, e.forPod(begin(row)))
 		}
 	}
 	if len(moves) == 0 {

@@ -50,7 +50,9 @@ type Dependencies struct {
 	VM func(pod kubetypes.UID) kubevirt.VM
 	// MayChangeMAC reports whether the pod of a device that is about to be prepared may change the device's MAC address.
 	MayChangeMAC func(context.Context, *tables.DRAAllocation) bool
-	// WasUnprivileged reports whether a pod has ended, and has never had the right to change a NIC. It may be nil.
+	// Administers reports whether a container of a pod is known to be privileged or to have NET_ADMIN. It must not block.
+	Administers func(pod kubetypes.UID) bool
+	// WasUnprivileged reports whether a pod has ended, and has never had the right to change a NIC.
 	WasUnprivileged func(pod kubetypes.UID) bool
 	// Tune applies a network's tuning ahead of the attach, and returns what the card has not kept.
 	Tune func(*tables.DRAAllocation) ([]tuning.Deviation, error)

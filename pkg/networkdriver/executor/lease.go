@@ -139,7 +139,7 @@ func (e *Executor) releaseUnusedLease(ctx context.Context, row *tables.DRAAlloca
 	if row.Config.Lease() == nil || !row.Config.Lease().IsUnused || !mayRelease(i) {
 		return
 	}
-	m := e.forGuest(begin(row))
+	m := e.forPod(begin(row))
 	e.logUnreleased(i, e.releaseWithoutPod(ctx, i, m))
 	m.now.Config = m.now.Config.WithLease(nil)
 	m.now.Progress = tables.Progress{}

@@ -194,7 +194,7 @@ func (e *Executor) freeAndForget(ctx context.Context, row *tables.DRAAllocation)
 func (e *Executor) configForRelease(row *tables.DRAAllocation) types.DeviceConfig {
 	config := row.Config
 	config.KeepsSettings = row.IndexBeforeRebind == 0 && !config.AllocateOnly &&
-		e.deps.WasUnprivileged != nil && e.deps.WasUnprivileged(row.PodUID)
+		e.deps.WasUnprivileged(row.PodUID)
 	return config
 }
 

@@ -142,7 +142,7 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 ) ([]*tables.DRAAllocation, error) {
 	var moves []*move
 	for _, row := range rows {
-		moves = append(moves, e.forGuest(begin(row)))
+		moves = append(moves, e.forPod(begin(row)))
 	}
 	e.repairDrift(ctx, moves)
 	inPlace := map[*move]bool{}

@@ -25,15 +25,16 @@ func (e *Executor) guestOf(row *tables.DRAAllocation) types.Guest {
 	return types.NoGuest
 }
 
-// forGuest marks the interface of a virtual machine's pod.
+// forPod adds to the device's configuration what follows from its pod, such as that it runs a virtual machine.
 //
 // The target of a migration is silent. A frame from the guest's MAC address would make the switches
 // send the guest's traffic to this node. Nothing has to end the silence: the guest's own frames pass, and QEMU
 // announces the guest when it has arrived.
-func (e *Executor) forGuest(m *move) *move {
+func (e *Executor) forPod(m *move) *move {
 	vm := m.row.Config.VirtualMachine()
 	m.now.Config.Silent = vm != nil && vm.Target || e.deps.VM(m.row.PodUID).Target
 	m.now.Config.Guest = e.guestOf(m.row)
+	m.now.Config.IsAdministered = e.deps.Administers(m.row.PodUID)
 	return m
 }
 

@@ -85,6 +85,28 @@ func TestDefaultSysctls(t *testing.T) {
 	}
 }
 
+func TestInterfaceAnswersOnlyForItsOwnAddresses(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*types.DeviceConfig)
+		want   string
+	}{
+		"a network":     {func(*types.DeviceConfig) {}, "1"},
+		"its setting":   {func(c *types.DeviceConfig) { c.Joined.Interface = &types.LinkSettings{ARPIgnore: new(0)} }, "0"},
+		"the claim's":   {func(c *types.DeviceConfig) { c.InterfaceSysctlIPv4 = map[string]string{"arp_ignore": "0"} }, "0"},
+		"allowSpoofing": {func(c *types.DeviceConfig) { c.Joined.AllowSpoofing = true }, "0"},
+		"NET_ADMIN":     {func(c *types.DeviceConfig) { c.IsAdministered = true }, "0"},
+		"converted":     {func(c *types.DeviceConfig) { c.CNI = &types.CNIConfig{Plugin: "vlan"} }, "0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := setupLAN(t)
+			config := withAddresses(false)
+			c.change(&config)
+			f.attach("macvlan", config)
+			require.Equal(t, c.want, f.pod.sysctl("ipv4/conf/net1/arp_ignore"))
+		})
+	}
+}
+
 func (ns *testNS) defaultSysctls() string {
 	return ns.sysctl("ipv4/conf/net1/arp_notify") + ns.sysctl("ipv6/conf/net1/ndisc_notify") +
 		ns.sysctl("ipv6/conf/net1/keep_addr_on_down")

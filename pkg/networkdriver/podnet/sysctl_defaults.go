@@ -22,6 +22,11 @@ func defaultSysctls(name string, config types.DeviceConfig) map[string]string {
 		return nil
 	}
 	files := sysctlsForIPv6(name, config)
+	// Otherwise each interface answers for all of the pod's addresses, and one network's traffic then meets the policy
+	// of another on the same L2 segment. A pod that adds addresses of its own often puts them on lo.
+	if !config.AllowsSpoofing() && !config.IsAdministered {
+		files["ipv4/conf/"+name+"/arp_ignore"] = "1"
+	}
 	// KubeVirt sets the link down and changes its MAC address. It must not keep or announce the guest's addresses.
 	if config.Silent || config.Guest != types.NoGuest {
 		delete(files, "ipv6/conf/"+name+"/keep_addr_on_down")

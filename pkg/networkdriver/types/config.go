@@ -67,6 +67,9 @@ type DeviceConfig struct {
 	Silent bool `json:"-"`
 	// Guest is set if the pod runs a virtual machine. No parameter sets this field, and it is not stored.
 	Guest Guest `json:"-"`
+	// IsAdministered is true if a container of the pod is privileged or has NET_ADMIN. No parameter sets this field,
+	// and it is not stored.
+	IsAdministered bool `json:"-"`
 	// PodMTU is the MTU of the interface in the pod, in bytes. Read it through [DeviceConfig.MTU].
 	PodMTU int `json:"mtu,omitempty"`
 	// InterfaceSysctlIPv4 and InterfaceSysctlIPv6 are sysctls of the interface in the pod, such as arp_filter. They

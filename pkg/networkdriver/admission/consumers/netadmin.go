@@ -83,6 +83,12 @@ func (s *store) administratorOf(pod kubetypes.UID) (container string, known bool
 	return ended.administrator, known
 }
 
+// Administers reports whether a container of the pod is known to be privileged or to have NET_ADMIN.
+func (ch *Checker) Administers(pod kubetypes.UID) bool {
+	container, _ := ch.pods.administratorOf(pod)
+	return container != ""
+}
+
 // WasUnprivileged reports whether the pod is known to have ended without a container that was privileged or had
 // NET_ADMIN. It does not ask the API server.
 func (ch *Checker) WasUnprivileged(pod kubetypes.UID) bool {
