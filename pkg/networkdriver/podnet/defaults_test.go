@@ -91,7 +91,7 @@ func TestInterfaceAnswersOnlyForItsOwnAddresses(t *testing.T) {
 		want   string
 	}{
 		"a network":     {func(*types.DeviceConfig) {}, "1"},
-		"its setting":   {func(c *types.DeviceConfig) { c.Joined.Interface = &types.LinkSettings{ARPIgnore: new(0)} }, "0"},
+		"its setting":   {func(c *types.DeviceConfig) { c.Joined.Interface.ARPIgnore = new(0) }, "0"},
 		"the claim's":   {func(c *types.DeviceConfig) { c.InterfaceSysctlIPv4 = map[string]string{"arp_ignore": "0"} }, "0"},
 		"allowSpoofing": {func(c *types.DeviceConfig) { c.Joined.AllowSpoofing = true }, "0"},
 		"NET_ADMIN":     {func(c *types.DeviceConfig) { c.IsAdministered = true }, "0"},
