@@ -582,8 +582,8 @@ spec:
               duplicateAddressDetection:
                 description: |-
                   duplicateAddressDetection probes for other hosts that have a pod's address. If it is unset, a pod probes for
-                  200 ms before its containers start, unless its address is from ranges or staticRanges. Report only reports a
-                  conflict. Prevent probes every address first, and starts no pod without a conclusive probe.
+                  200 ms before its containers start. Report only reports a conflict, and delays no pod. Prevent starts no pod
+                  without a conclusive probe.
                 enum:
                 - Report
                 - Prevent
@@ -1763,6 +1763,10 @@ spec:
                   at 2^63-1.
                 format: int64
                 type: integer
+              hasServed:
+                description: hasServed is true once a node has served the network.
+                  An overlap with the cluster's ranges then stops no pod.
+                type: boolean
               loadBalancerAddresses:
                 description: loadBalancerAddresses belong to LoadBalancer Services.
                   Automatic allocation skips them.
