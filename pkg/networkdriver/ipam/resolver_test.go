@@ -6,7 +6,6 @@ package ipam
 import (
 	"context"
 	"errors"
-	"net/netip"
 	"slices"
 	"testing"
 
