@@ -4,6 +4,7 @@
 package hostnode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,57 +54,82 @@ func (k *Kubelet) registeredDriver() (*driver, error) {
 	return nil, errors.New("DRA driver networkdriver.cilium.io is not registered")
 }
 
+// prepare sends all of the pod's unprepared claims in one call, as kubelet does. If one fails, none counts as prepared.
 func (w *podWorker) prepare(ctx context.Context) error {
-	pod := w.pod.Load()
-	for _, entry := range pod.Spec.ResourceClaims {
-		name, _, err := resourceclaim.Name(pod, &entry)
-		if err == nil {
-			err = w.prepareClaim(ctx, entry.Name, *name)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if s := pod.Status.ExtendedResourceClaimStatus; s != nil {
-		return w.prepareClaim(ctx, extendedClaim, s.ResourceClaimName)
-	}
-	return nil
-}
-
-func (w *podWorker) prepareClaim(ctx context.Context, entry, name string) error {
-	pod := w.pod.Load()
-	object, err := w.Client.ResourceV1().ResourceClaims(pod.Namespace).Get(ctx, name, metav1.GetOptions{})
-	if err != nil || len(object.Status.ReservedFor) == 0 {
-		return errors.Join(err, fmt.Errorf("pod %s is not allowed to use ResourceClaim %s", pod.Name, name))
-	}
-	uid := string(object.UID)
-	reference := []*drapb.Claim{{Namespace: pod.Namespace, Name: name, Uid: uid}}
-	known, _ := w.claims.LoadOrStore(uid, &claim{reference: reference})
-	c := known.(*claim)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	driver, err := w.registeredDriver()
-	if err != nil && c.prepared == nil {
+	claims, err := w.claimsOfPod(ctx)
+	if err != nil {
 		return err
 	}
-	if w.used[entry] == nil { // A claim needs Unprepare even if Prepare fails.
-		w.used[entry] = c
-		c.pods++
+	// The order keeps two pods with the same claims from waiting for each other.
+	all := slices.Compact(slices.SortedFunc(maps.Values(claims), func(a, b *claim) int {
+		return cmp.Compare(a.reference[0].Uid, b.reference[0].Uid)
+	}))
+	var unprepared []*claim
+	request := &drapb.NodePrepareResourcesRequest{}
+	for _, c := range all {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.prepared == nil {
+			unprepared = append(unprepared, c)
+			request.Claims = append(request.Claims, c.reference...)
+		}
 	}
-	if c.prepared != nil {
+	driver, err := w.registeredDriver()
+	if err != nil && len(unprepared) > 0 {
+		return err
+	}
+	for entry, c := range claims {
+		if w.used[entry] == nil { // A claim needs Unprepare even if Prepare fails.
+			w.used[entry] = c
+			c.pods++
+		}
+	}
+	if len(unprepared) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
 	defer cancel()
-	answer, err := driver.NodePrepareResources(ctx, &drapb.NodePrepareResourcesRequest{Claims: c.reference})
+	answer, err := driver.NodePrepareResources(ctx, request)
 	if err != nil {
 		return fmt.Errorf("NodePrepareResources: %w", err)
 	}
-	if refusal := answer.Claims[uid].GetError(); refusal != "" {
-		return fmt.Errorf("NodePrepareResources failed for ResourceClaim %s: %s", name, refusal)
+	for _, reference := range request.Claims {
+		if refusal := answer.Claims[reference.Uid].GetError(); refusal != "" {
+			return fmt.Errorf("NodePrepareResources failed for ResourceClaim %s: %s", reference.Name, refusal)
+		}
 	}
-	c.prepared = answer.Claims[uid]
+	for _, c := range unprepared {
+		c.prepared = answer.Claims[c.reference[0].Uid]
+	}
 	return nil
+}
+
+// claimsOfPod returns the pod's claims by the name of their entry.
+func (w *podWorker) claimsOfPod(ctx context.Context) (map[string]*claim, error) {
+	pod := w.pod.Load()
+	names := map[string]string{}
+	for _, entry := range pod.Spec.ResourceClaims {
+		name, _, err := resourceclaim.Name(pod, &entry)
+		if err != nil {
+			return nil, err
+		}
+		names[entry.Name] = *name
+	}
+	if s := pod.Status.ExtendedResourceClaimStatus; s != nil {
+		names[extendedClaim] = s.ResourceClaimName
+	}
+	claims := map[string]*claim{}
+	for entry, name := range names {
+		object, err := w.Client.ResourceV1().ResourceClaims(pod.Namespace).Get(ctx, name, metav1.GetOptions{})
+		if err != nil || len(object.Status.ReservedFor) == 0 {
+			return nil, errors.Join(err, fmt.Errorf("pod %s is not allowed to use ResourceClaim %s", pod.Name, name))
+		}
+		uid := string(object.UID)
+		known, _ := w.claims.LoadOrStore(uid,
+			&claim{reference: []*drapb.Claim{{Namespace: pod.Namespace, Name: name, Uid: uid}}})
+		claims[entry] = known.(*claim)
+	}
+	return claims, nil
 }
 
 func (w *podWorker) unprepare(ctx context.Context) (done bool) {
