@@ -75,9 +75,12 @@ func (m *Manager) prepareOnce(ctx context.Context, claim *resourceapi.ResourceCl
 	return m.prepareLocked(ctx, claim, held, freeSlot)
 }
 
-// mayAwaitHostAddress reports whether the device's setup can wait for the node's network manager. The number of NICs
-// limits such claims, so they need no slot.
-func mayAwaitHostAddress(row *tables.DRAAllocation) bool { return row.Config.KeepAddresses }
+// mayWait reports whether the device's setup can wait: for the node's network manager, or until policies have forgotten
+// the former pod of an address that no rules can block. The number of VFs and NICs limits such claims, so they need no
+// slot.
+func mayWait(row *tables.DRAAllocation) bool {
+	return row.Config.KeepAddresses || row.Config.Userspace && row.Config.Joined != nil
+}
 
 // prepareLocked is the part of Prepare that kubelet's call and reassignment share.
 func (m *Manager) prepareLocked(ctx context.Context, claim *resourceapi.ResourceClaim, held *executor.Claim,
@@ -88,7 +91,7 @@ func (m *Manager) prepareLocked(ctx context.Context, claim *resourceapi.Resource
 		defer request.Done()
 		if request.Plan != nil {
 			m.Status.Preparing(claim)
-			if slices.ContainsFunc(request.Plan.SetUp, mayAwaitHostAddress) {
+			if slices.ContainsFunc(request.Plan.SetUp, mayWait) {
 				freeSlot()
 			}
 			err = held.Prepare(ctx, *request.Plan)

@@ -70,6 +70,7 @@ func newClient() *fake.Clientset {
 type fakeClaims struct {
 	prepare    func(context.Context, *resourceapi.ResourceClaim) (admission.Result, error)
 	unprepare  func(context.Context, kubetypes.UID) error
+	rollBack   func(kubetypes.UID) bool
 	redescribe func(kubetypes.UID) error
 	answered   func([]kubetypes.UID)
 }
@@ -86,6 +87,10 @@ func (f fakeClaims) Unprepare(ctx context.Context, claim kubetypes.UID) error {
 		return nil
 	}
 	return f.unprepare(ctx, claim)
+}
+
+func (f fakeClaims) RollBack(_ context.Context, claim *resourceapi.ResourceClaim) bool {
+	return f.rollBack != nil && f.rollBack(claim.UID)
 }
 
 func (f fakeClaims) Redescribe(_ context.Context, claim kubetypes.UID) error {

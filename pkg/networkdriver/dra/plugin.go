@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -33,6 +35,8 @@ type Claims interface {
 	Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error)
 	// Unprepare releases the claim's devices. It succeeds for a claim that is not prepared.
 	Unprepare(ctx context.Context, claim kubetypes.UID) error
+	// RollBack releases a claim that has an address and whose pod has yet to start, and reports whether it has done so.
+	RollBack(ctx context.Context, claim *resourceapi.ResourceClaim) bool
 	// Redescribe corrects the device metadata that the claim's pods read, after the files were rewritten.
 	Redescribe(ctx context.Context, claim kubetypes.UID) error
 	// Unprepared reports that kubelet is getting a successful Unprepare response for all of these claims.
@@ -83,10 +87,30 @@ func (p *kubeletPlugin) PrepareResourceClaims(ctx context.Context, cs []*resourc
 		devices, err := p.prepare(ctx, c)
 		return c.UID, kubeletplugin.PrepareResult{Devices: devices, Err: problem.Report(err)}
 	})
+	p.rollBackOthers(ctx, cs, results)
 	for claim, result := range results {
 		p.metadata.Complete(claim, result.Devices)
 	}
 	return results, nil
+}
+
+// rollBackOthers keeps a pod that waits for an address from holding those of its other networks. Kubelet sends one pod's
+// unprepared claims in one call, and sends them all again if one fails. It shows the error of any of them, so a claim
+// that is rolled back gets the error of the one that waits.
+func (p *kubeletPlugin) rollBackOthers(ctx context.Context, cs []*resourceapi.ResourceClaim,
+	results map[kubetypes.UID]kubeletplugin.PrepareResult,
+) {
+	i := slices.IndexFunc(cs, func(c *resourceapi.ResourceClaim) bool {
+		return errors.Is(results[c.UID].Err, ipam.ErrUnavailable)
+	})
+	if i < 0 {
+		return
+	}
+	for _, c := range cs {
+		if results[c.UID].Err == nil && p.claims.RollBack(ctx, c) {
+			results[c.UID] = results[cs[i].UID]
+		}
+	}
 }
 
 // prepare prepares one claim.
