@@ -49,6 +49,8 @@ type address struct {
 	// the address is in use.
 	reserved bool
 	released time.Time
+	// owner identifies the device of a pod's name or a virtual machine for which the address is reserved.
+	owner string
 	// shared is the whole spec while two pods of a virtual machine use the address, and otherwise nil.
 	shared *v2alpha1.CiliumNetworkDriverAddressSpec
 	// instance identifies the virtual machine of the address's pod, if any. isLeftToGuest is true if that pod has ended.
@@ -65,6 +67,7 @@ func summary(o *v2alpha1.CiliumNetworkDriverAddress) *address {
 		name: o.Name, uid: o.UID, version: o.ResourceVersion, addr: addr, network: common(spec.Network), pool: common(spec.Pool), node: common(spec.Node),
 		vlan: spec.Vlan, namespace: common(spec.Namespace), pod: spec.Pod.Name, claim: spec.Claim.Name, claimUID: common(spec.Claim.UID), reserved: spec.IsReserved(),
 	}
+	a.owner = o.Labels[v2alpha1.LabelReservation]
 	a.instance = unique.Make(o.Labels[kubevirt.InstanceLabel])
 	a.isLeftToGuest = kubevirt.IsLeftToGuest(o.Labels)
 	if spec.IsShared() {

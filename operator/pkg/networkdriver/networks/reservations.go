@@ -94,18 +94,27 @@ func (r *reservationReconciler) awaitNetwork(name string) time.Duration {
 }
 
 // overdue returns the addresses that were released at or before the time until, or that exceed their namespace's limit
-// (0 means no limit). next is the time until the next reservation expires, or 0 if none remains.
+// (0 means no limit), or whose owner has moved to another address. next is the time until the next reservation expires,
+// or 0 if none remains.
 func overdue(all iter.Seq[*address], until time.Time, limit int) (over []*address, next time.Duration) {
+	type ownerInFamily struct {
+		owner string
+		is4   bool
+	}
 	var released []*address
+	hasMoved := map[ownerInFamily]bool{}
 	for a := range all {
 		if !a.inUse() {
 			released = append(released, a)
+		} else if a.owner != "" {
+			hasMoved[ownerInFamily{a.owner, a.addr.Is4()}] = true
 		}
 	}
 	slices.SortFunc(released, func(a, b *address) int { return cmp.Or(b.released.Compare(a.released), a.addr.Compare(b.addr)) })
 	kept := map[string]int{}
 	for _, a := range released {
-		if left := a.released.Sub(until); left > 0 && (limit == 0 || kept[a.namespace] < limit) {
+		left := a.released.Sub(until)
+		if left > 0 && !hasMoved[ownerInFamily{a.owner, a.addr.Is4()}] && (limit == 0 || kept[a.namespace] < limit) {
 			kept[a.namespace]++
 			next = left
 		} else {

@@ -5,6 +5,7 @@ package networks
 
 import (
 	"log/slog"
+	"net/netip"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -32,6 +33,19 @@ func TestOverdue(t *testing.T) {
 	over, next = overdue(slices.Values(all), until, 2)
 	require.Equal(t, []*address{all[0], all[4]}, over)
 	require.EqualValues(t, 2, next)
+}
+
+func TestReservationEndsWhenItsPodHasMoved(t *testing.T) {
+	until := time.Now()
+	of := func(owner, addr string, released time.Time) *address {
+		return &address{owner: owner, addr: netip.MustParseAddr(addr), released: released}
+	}
+	former := of("db-0", "192.0.2.200", until.Add(time.Hour))
+	over, _ := overdue(slices.Values([]*address{
+		former, of("db-0", "192.0.2.201", time.Time{}),
+		of("db-0", "2001:db8::1", until.Add(time.Hour)), of("db-1", "192.0.2.202", until.Add(time.Hour)),
+	}), until, 0)
+	require.Equal(t, []*address{former}, over)
 }
 
 func TestReservationWaitsForItsNetwork(t *testing.T) {
