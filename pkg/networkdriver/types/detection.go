@@ -16,6 +16,9 @@ func (c DeviceConfig) ProbesFirst() bool {
 	if mode := c.Detection(); mode != v2alpha1.DetectionReport {
 		return mode == v2alpha1.DetectionPrevent
 	}
+	if c.Joined == nil { // Users share inline addresses on purpose, so a conflict stops no pod.
+		return false
+	}
 	first := c.Joined.FirstProbe
 	vm := c.VirtualMachine()
 	switch {
@@ -50,9 +53,13 @@ func (c DeviceConfig) Requests(address netip.Prefix) bool {
 	return slices.ContainsFunc(c.Addresses, func(a Address) bool { return a.Addr == address.Addr() })
 }
 
-// Detection returns the mode of duplicate address detection for the device. It is Off if the device has no address on a
-// network, and for a silent interface. It is Report for a network without a mode, which adds a [FirstProbe].
+// Detection returns the mode of duplicate address detection for the device. It is Off if the device has no address, and
+// for a silent interface. It is Report for inline addresses, and for a network without a mode, which adds a
+// [FirstProbe].
 func (c DeviceConfig) Detection() v2alpha1.DuplicateAddressDetection {
+	if c.Joined == nil && len(c.Addresses) > 0 && !c.Silent && !c.AllocateOnly {
+		return v2alpha1.DetectionReport
+	}
 	if c.Joined == nil || c.Silent && c.guestMayHaveAddresses() || len(c.onNetwork()) == 0 && !c.UsesDHCP() {
 		return v2alpha1.DetectionOff
 	}

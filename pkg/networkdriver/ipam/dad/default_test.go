@@ -80,6 +80,17 @@ func TestAddressFromARangeStaysBehindProxyARP(t *testing.T) {
 	require.ErrorContains(t, n.attach(t), "seems to answer every probe", "nobody has chosen this address for pods")
 }
 
+func TestInlineAddressIsOnlyReported(t *testing.T) {
+	n := withoutMode(nil)
+	n.row.Config = types.DeviceConfig{Addresses: []types.Address{{Addr: taken[0].Addr(), Bits: taken[0].Bits()}}}
+	n.answers = func(a netip.Addr) bool { return a == taken[0].Addr() }
+	require.NoError(t, n.attach(t))
+	require.Empty(t, n.probed)
+	require.Equal(t, v2alpha1.DetectionReport, n.row.Config.Detection())
+	result, _ := Reporter{Logger: slog.New(slog.DiscardHandler), Probes: n, Events: n}.Report(t.Context(), n.row)
+	require.Contains(t, result.Conflicts, "give each pod its own address")
+}
+
 func TestTargetOfMigrationDoesNotProbe(t *testing.T) {
 	n := withoutMode(taken)
 	n.row.Config.Joined.VirtualMachine = &types.VirtualMachine{Target: true}

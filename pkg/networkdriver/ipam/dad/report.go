@@ -50,12 +50,21 @@ func (r Reporter) probe(ctx context.Context, row *tables.DRAAllocation) (result 
 	if len(conflicts) == 0 {
 		return result, true
 	}
+	isInline := row.Config.Joined == nil
 	if answersEveryProbe(ctx, r.Probes, row, conflicts[0]) {
+		if isInline { // There is no network in which to turn the probe off.
+			return tables.ProbeResult{Skipped: "a host answers every probe, as a router with proxy ARP does"}, true
+		}
 		return tables.ProbeResult{Conflicts: proxyError(row.Config.Network, conflicts[0]).Error()}, false
 	}
 	var texts []string
 	for _, c := range conflicts {
 		texts = append(texts, c.String()+" too")
+	}
+	if isInline {
+		result.Conflicts = problem.Sprintf("%s", strings.Join(texts, ", and ")).
+			Fix("give each pod its own address; all pods of one claim template get the same")
+		return result, false
 	}
 	cause := problem.Sprintf("network %s: %s", row.Config.Network, strings.Join(texts, ", and "))
 	if lease := row.Config.Lease(); lease != nil && conflicts[0].Address == lease.Address.Addr() {
