@@ -28,7 +28,7 @@ const (
 	// timeout limits the wait for a carrier, and then separately the wait for an address. The latter covers the 30 seconds
 	// for which a switch port with spanning tree forwards nothing, a solicitation, the router's delay of up to 3.5 seconds
 	// and the probe of the address.
-	timeout      = 38 * time.Second
+	timeout      = 39 * time.Second
 	pollInterval = 50 * time.Millisecond
 )
 

@@ -17,8 +17,8 @@ import (
 
 // solicitInterval applies only while a pod waits. The kernel doubles its own interval, so after the forward delay of
 // spanning tree it would ask again only a minute after the start. It also stops at the first advertisement, even if
-// that has no prefix.
-const solicitInterval = 2 * time.Second
+// that has no prefix. RFC 4861, 6.3.7, allows no shorter interval.
+const solicitInterval = 4 * time.Second
 
 // solicit sends a router solicitation (RFC 4861, 4.1). It sends none while the link-local address is tentative, because
 // the kernel sends its first one right after that.
