@@ -151,6 +151,7 @@ func (s *session) buildManagers() (managers []device.Manager) {
 				Addresses: a.Node.Addresses, Prepared: s.Prepared, InUse: s.InUse, Shared: s.Shared, Pools: s.Pools.Get,
 				PreparedShares: s.PreparedShares, ReserveGUIDs: a.guids.Reserve,
 				Cordoned: a.Node.Cordoned.Get, Pods: s.Pods, JournalDir: a.Config.JournalDir, Leftovers: &s.Leftovers,
+				SRIOV:      s.sriovConfig,
 				LastChange: a.survey.LastChange, TalosLeasesVFs: netmanager.RunsTalos() && !a.Config.TalosDefaultDHCPOff,
 			}),
 		}
@@ -259,6 +260,25 @@ func (s *session) buildRules() {
 	s.rules = []podtraffic.Rule{s.enforcer, s.spoofing, s.Bandwidth}
 }
 
+func (s *session) missedEviction(row *tables.DRAAllocation, health *tables.DeviceHealth) string {
+	if health == nil || !s.Consumers.IsClaimOfLimits(row.PodUID, row.ClaimName) {
+		return ""
+	}
+	for _, pool := range s.Pools.Get() {
+		if pool.PoolName == row.Pool {
+			return devicehealth.MissedEviction(health, pool, s.agent.Kubernetes())
+		}
+	}
+	return ""
+}
+
+func (s *session) sriovConfig() *v2alpha1.SRIOVDeviceManagerConfig {
+	if config, _ := s.Configs.Get(); config != nil {
+		return config.SRIOV
+	}
+	return nil
+}
+
 // buildExecutor builds the executor, which makes all changes to devices and pods.
 func (s *session) buildExecutor(managers []device.Manager, addresses addressing, choicesOf admission.ChoicesOf,
 ) *executor.Executor {
@@ -295,7 +315,7 @@ func (s *session) buildAllocation(managers []device.Manager, addresses addressin
 		Logger: s.log, DB: a.DB, Allocations: a.Allocations, Faults: a.Faults,
 		Client: claims, Background: cache.Client(a.Clientset.ResourceV1()), Cache: cache,
 		DriverName: driver, NodeName: s.NodeName, BootID: a.bootID, JournalID: s.Journal.ID, Drops: s.drops.Describe,
-		Overlap: a.Cluster.Overlap,
+		Overlap: a.Cluster.Overlap, MissedEviction: s.missedEviction,
 	})
 	annotations := s.Consumers.WatchAnnotations()
 	exec := s.buildExecutor(managers, addresses, annotations.Read)

@@ -88,6 +88,14 @@ func healthOf(h *tables.DeviceHealth) deviceHealth {
 	return deviceHealth{metav1.ConditionFalse, h.Causes()[0], problem.Truncate(h.Message(), maxMessageLen)}
 }
 
+// withNote puts a note, which may be empty, before the message. The end of a message is its fix.
+func (h deviceHealth) withNote(note string) deviceHealth {
+	if note != "" {
+		h.Message = problem.Truncate(note+"; "+h.Message, maxMessageLen)
+	}
+	return h
+}
+
 // withLease says what a healthy device lacks of its lease, because the event expires long before many leases. The device
 // stays healthy, since its pod may not need that part.
 func (h deviceHealth) withLease(lease *types.Lease) deviceHealth {

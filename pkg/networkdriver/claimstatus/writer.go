@@ -75,6 +75,8 @@ type WriterParams struct {
 	Drops func(podinterface.Interface) (reason, message string)
 	// Overlap describes a range of the cluster that a device's subnet overlaps, or returns "".
 	Overlap func(*tables.DRAAllocation) string
+	// MissedEviction says why the pod of an unhealthy device is not evicted although its pool asks for that, or "".
+	MissedEviction func(*tables.DRAAllocation, *tables.DeviceHealth) string
 }
 
 // Writer maintains the entries for this node's devices in the status of claims. Apply writes synchronously, and Run
@@ -351,7 +353,8 @@ func (w *Writer) statusesOf(rows []*tables.DRAAllocation) ([]deviceStatus, error
 	for i := range statuses {
 		s := &statuses[i]
 		row := byName[types.ShareName(s.Device, s.Share)]
-		s.Health = healthOf(tables.HealthOf(w.DB.ReadTxn(), w.Faults, row)).withLoss(row.Attachment).
+		health := tables.HealthOf(w.DB.ReadTxn(), w.Faults, row)
+		s.Health = healthOf(health).withNote(w.MissedEviction(row, health)).withLoss(row.Attachment).
 			withLease(row.Config.Lease()).withRules(row, rows)
 		s.Health = s.Health.withOverlap(w.Overlap(row))
 		s.Drops = w.dropsOf(row, rows)

@@ -15,6 +15,7 @@ import (
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/statedb"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/version"
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -142,6 +143,8 @@ type Controller struct {
 	// waiting is set until the node config is known. tooOld is set if the Kubernetes version is not supported.
 	waiting *nodestatus.Problem
 	tooOld  *nodestatus.Problem
+	// kubernetes is the API server's version, once it is known.
+	kubernetes atomic.Pointer[version.Version]
 	// foreign is set while the CRDs are not usable. outdated is set while they lack only newer fields.
 	foreign  *nodestatus.Problem
 	outdated *nodestatus.Problem
@@ -263,8 +266,12 @@ func (c *Controller) checkKubernetes(ctx context.Context) *nodestatus.Problem {
 		return &nodestatus.Problem{Reason: nodestatus.ReasonKubernetesVersion, Message: err.Error()}
 	}
 	c.Logger.Info("Kubernetes is supported", "version", found, "needed", minKubernetes)
+	c.kubernetes.Store(found)
 	return nil
 }
+
+// Kubernetes returns the API server's version, or nil if it has not answered yet. Any goroutine may call it.
+func (c *Controller) Kubernetes() *version.Version { return c.kubernetes.Load() }
 
 // followCRDs reports outdated and unusable CRDs. With unusable ones no node config arrives, so it starts a session for
 // the running pods.

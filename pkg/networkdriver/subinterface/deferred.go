@@ -84,7 +84,7 @@ func (l *link) CreateIn(pod *nic.Place, cfg types.DeviceConfig) (netlink.Link, e
 	if err := p.check(cfg); err != nil {
 		return nil, err
 	}
-	attrs := l.newAttrs(p.lower())
+	attrs := l.newAttrs(p, cfg)
 	attrs.Namespace = netlink.NsFd(pod.NS.FD)
 	if err := l.addMacvlan(h, attrs); err != nil {
 		l.kernel.state.accepting.Delete(p.segment(cfg))

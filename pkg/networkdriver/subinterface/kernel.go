@@ -232,7 +232,7 @@ func checkOwnVLAN(parent, trunk netlink.Link, vlan int) error {
 func (l *link) createOnHost(ctx context.Context, h *nic.Place, p path, cfg types.DeviceConfig) (at location, err error) {
 	k := l.kernel
 	lower := p.lower()
-	attrs := l.newAttrs(lower)
+	attrs := l.newAttrs(p, cfg)
 	if l.manager == types.DeviceManagerTypeMacvlan {
 		err = l.addMacvlan(h.Conn, attrs)
 	} else if k.isForIPoIB() {
@@ -270,10 +270,11 @@ func (l *link) createOnHost(ctx context.Context, h *nic.Place, p path, cfg types
 }
 
 // newAttrs returns the attributes with which the subinterface is created.
-func (l *link) newAttrs(lower netlink.Link) netlink.LinkAttrs {
+func (l *link) newAttrs(p path, cfg types.DeviceConfig) netlink.LinkAttrs {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = hostName(l.name)
-	attrs.ParentIndex = lower.Attrs().Index
+	attrs.ParentIndex = p.lower().Attrs().Index
+	attrs.MTU = l.kernel.initialMTU(p, cfg)
 	attrs.Group = unfinishedGroup
 	return attrs
 }

@@ -47,6 +47,8 @@ type Node struct {
 	Leftovers *tuning.Leftovers
 	// Pools returns the currently configured pools.
 	Pools func() []v2alpha1.CiliumNetworkDriverDevicePoolConfig
+	// SRIOV returns the present configuration of the PFs, or nil.
+	SRIOV func() *v2alpha1.SRIOVDeviceManagerConfig
 	// LastChange returns a positive number that grows whenever the host network namespace, or the pod's at the path,
 	// may have changed. With an empty path it is for the host alone.
 	LastChange func(netns string) uint64

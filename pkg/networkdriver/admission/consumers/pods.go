@@ -56,6 +56,8 @@ type spec struct {
 	choices    map[string]podaddress.Choice
 	// restarts is the result of [restartsAll].
 	restarts bool
+	// claimOfLimits names the claim that the scheduler has made for the pod's limits, or is empty.
+	claimOfLimits string
 
 	namespace string
 	phase     corev1.PodPhase
@@ -66,11 +68,21 @@ func specOf(pod *corev1.Pod) spec {
 	if len(uses) == 0 {
 		return spec{choices: podaddress.Parse(pod)}
 	}
-	return spec{
+	s := spec{
 		uses: uses, containers: containersOf(pod), policy: netpolicy.PodOf(pod), hostname: hostnameOf(pod),
 		restarts: restartsAll(pod), launcher: launcherOf(pod), choices: podaddress.Parse(pod),
 		namespace: pod.Namespace, phase: pod.Status.Phase,
 	}
+	if extended := pod.Status.ExtendedResourceClaimStatus; extended != nil {
+		s.claimOfLimits = extended.ResourceClaimName
+	}
+	return s
+}
+
+// IsClaimOfLimits reports whether the scheduler has made the claim for the pod's limits.
+func (ch *Checker) IsClaimOfLimits(pod kubetypes.UID, claim string) bool {
+	kept, _ := ch.pods.of(pod)
+	return kept.claimOfLimits == claim
 }
 
 // usesOf returns the pod's claims, including the one for its extended resources. All claims have names by the time that
