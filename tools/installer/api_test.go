@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"helm.sh/helm/v4/pkg/action"
 	chartv2 "helm.sh/helm/v4/pkg/chart/v2"
@@ -97,7 +98,7 @@ func (e *env) chart(version string) *chartv2.Chart {
 func (e *env) options(c *chartv2.Chart, values string) Options {
 	o := Options{
 		Chart: c, Registry: registry, Architectures: architectures, Timeout: time.Minute, Changelog: changelog,
-		Plugin: program(e.T, e.TempDir(), "built"), PluginDir: e.pluginDir,
+		Plugin: program(e.T, e.TempDir(), "built"), PluginDir: e.pluginDir, BackupDir: e.TempDir(),
 		Publish: func(context.Context) (*chartv2.Chart, error) { return c, nil },
 	}
 	if values != "" {
@@ -257,9 +258,17 @@ func (e *env) testFirstInstall() {
 	require.NoError(e, err)
 	require.NoError(e, yaml.Unmarshal(data, &crd))
 	crd.Labels[crdschema.VersionLabel] = "1.34.1"
-	crd.Spec.Versions[0].Schema.OpenAPIV3Schema = &apiextensionsv1.JSONSchemaProps{Type: "object"}
+	crd.Spec.Versions[0].Schema.OpenAPIV3Schema = &apiextensionsv1.JSONSchemaProps{
+		Type: "object", XPreserveUnknownFields: new(true),
+	}
 	_, err = e.crds().Create(e.Context(), &crd, metav1.CreateOptions{FieldManager: "cilium-operator"})
 	require.NoError(e, err)
+	require.EventuallyWithT(e, func(collect *assert.CollectT) {
+		require.NoError(collect, e.client.Discovery().RESTClient().Post().AbsPath("/apis/cilium.io/v2alpha1", crd.Spec.Names.Plural).
+			SetHeader("Content-Type", "application/json").Body([]byte(`{"apiVersion": "cilium.io/v2alpha1",
+			"kind": "CiliumNetworkDriverNodeConfig", "metadata": {"name": "theirs"}, "spec": {"onlyCilium": 7}}`)).
+			Do(e.Context()).Error())
+	}, time.Minute, 100*time.Millisecond)
 
 	e.setNodes(node("a", "kubelet=v1.35.1+k0s", "runtime=containerd://1.7.28", "driver=yes"), node("b", "kubelet=v1.33.0"))
 	o := e.options(e.chart("0.6.0"), `agent: {nodeSelector: {driver: "yes"}, appArmorProfile: null}`)
@@ -277,6 +286,13 @@ func (e *env) testFirstInstall() {
 	require.Contains(e, out, "Warning: a: containerd 1.7.28 needs NRI")
 	require.Contains(e, out, "Ready: 1 of 1 agents, 2 of 2 operators\n")
 	require.NotContains(e, out, "does not manage")
+	saved, err := filepath.Glob(filepath.Join(o.BackupDir, "*"))
+	require.NoError(e, err)
+	require.Len(e, saved, 1)
+	require.Contains(e, out, saved[0])
+	data, err = os.ReadFile(saved[0])
+	require.NoError(e, err)
+	require.Contains(e, string(data), "onlyCilium: 7")
 	e.requireRelease("kube-system/network-driver",
 		`agent: {kubeletRootDir: /var/lib/k0s/kubelet, nodeSelector: {driver: "yes"}, appArmorProfile: null}`)
 	require.FileExists(e, filepath.Join(e.pluginDir, pluginName))

@@ -70,18 +70,21 @@ func (c *cluster) checkCiliumsDriverIsOff(ctx context.Context) error {
 	return nil
 }
 
-// hasCiliumsCRDs reports whether Cilium has created CRDs of the driver's names, as it does from 1.21.
-func (c *cluster) hasCiliumsCRDs(ctx context.Context) (bool, error) {
+// ciliumsCRDs returns the names of the driver's CRDs that Cilium has created, as it does from 1.21.
+func (c *cluster) ciliumsCRDs(ctx context.Context) (names []string, _ error) {
 	client, err := metadata.NewForConfig(c.config)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	crds, err := client.Resource(apiextensionsv1.SchemeGroupVersion.WithResource("customresourcedefinitions")).List(ctx,
 		metav1.ListOptions{LabelSelector: fmt.Sprintf("%s,%[1]s!=%s", crdschema.VersionLabel, crdschema.Version)})
 	if err != nil {
-		return false, fmt.Errorf("list the CRDs: %w", err)
+		return nil, fmt.Errorf("list the CRDs: %w", err)
 	}
-	return slices.ContainsFunc(crds.Items, func(crd metav1.PartialObjectMetadata) bool {
-		return strings.HasPrefix(crd.Name, crdPrefix)
-	}), nil
+	for _, crd := range crds.Items {
+		if strings.HasPrefix(crd.Name, crdPrefix) {
+			names = append(names, crd.Name)
+		}
+	}
+	return names, nil
 }

@@ -56,7 +56,7 @@ func (c *cluster) runHelm(ctx context.Context, chart *chartv2.Chart, p *plan, mo
 		helm.WaitStrategy = kube.HookOnlyStrategy
 		helm.ResetValues = true
 		helm.MaxHistory = helmSettings().MaxHistory
-		if p.takeOver {
+		if p.takesOver() {
 			helm.TakeOwnership = true
 			helm.ForceConflicts = true
 			helm.ServerSideApply = "true"
@@ -69,8 +69,8 @@ func (c *cluster) runHelm(ctx context.Context, chart *chartv2.Chart, p *plan, mo
 		helm.WaitStrategy = kube.HookOnlyStrategy
 		helm.ReleaseName = p.name
 		helm.Replace = true // "helm uninstall --keep-history" leaves the name in use
-		helm.TakeOwnership = p.takeOver
-		helm.ForceConflicts = p.takeOver
+		helm.TakeOwnership = p.takesOver()
+		helm.ForceConflicts = p.takesOver()
 		result, err = helm.RunWithContext(ctx, chart, p.values)
 	}
 	if err != nil {

@@ -40,6 +40,8 @@ type Options struct {
 	Changelog string
 	// Confirm asks whether an upgrade that skips a release may go on.
 	Confirm func(context.Context) (bool, error)
+	// BackupDir gets a copy of the objects whose CRDs the release takes over from Cilium.
+	BackupDir string
 	// Plugin is the path of the built kubectl plugin.
 	Plugin string
 	// PluginDir is the directory for the plugin. If it is empty, the installer chooses one.
@@ -95,6 +97,13 @@ func run(ctx context.Context, c *cluster, o Options) error {
 		if err := confirmSkip(ctx, o, p.span); err != nil {
 			return err
 		}
+	}
+	saved, err := c.saveCiliumsConfigs(ctx, p.ciliumsCRDs, o.BackupDir)
+	if err != nil {
+		return fmt.Errorf("save the configs of Cilium's own driver: %w\nNothing was changed in the cluster", err)
+	}
+	if saved != "" {
+		fmt.Fprintf(o.Out, "Saved the configs of Cilium's own driver in %s. Keep that file to return to it.\n", saved)
 	}
 	fmt.Fprintf(o.Out, "Running Helm for version %s.\n", chart.Metadata.Version)
 	if _, err := c.runHelm(ctx, chart, p, apply); apierrors.IsConflict(err) { // Helm's dry run sends no object.

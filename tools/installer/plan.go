@@ -27,10 +27,10 @@ type plan struct {
 	upgrade bool
 	// span has the releases of an upgrade, and is zero for a first installation.
 	span span
-	// takeOver is true if the release replaces the CRDs that Cilium created under the driver's names.
-	takeOver bool
-	values   map[string]any
-	nodes    []corev1.Node
+	// ciliumsCRDs are those that Cilium has created under the driver's names, and that the release replaces.
+	ciliumsCRDs []string
+	values      map[string]any
+	nodes       []corev1.Node
 	// notes explain the plan to the user.
 	notes []string
 }
@@ -38,6 +38,8 @@ type plan struct {
 func (p *plan) notef(format string, args ...any) {
 	p.notes = append(p.notes, fmt.Sprintf(format, args...))
 }
+
+func (p *plan) takesOver() bool { return len(p.ciliumsCRDs) > 0 }
 
 // plan decides what to do. It changes nothing.
 func (c *cluster) plan(ctx context.Context, chart *chartv2.Chart, o Options) (*plan, error) {
@@ -52,10 +54,10 @@ func (c *cluster) plan(ctx context.Context, chart *chartv2.Chart, o Options) (*p
 	if err := p.chooseValues(chart, o); err != nil {
 		return nil, err
 	}
-	p.takeOver, err = c.hasCiliumsCRDs(ctx)
+	p.ciliumsCRDs, err = c.ciliumsCRDs(ctx)
 	if err != nil {
 		return nil, err
-	} else if p.takeOver {
+	} else if p.takesOver() {
 		p.notef("CRDs: replacing the schemas of Cilium's own network driver; see Documentation/cilium.md#shared-crds.")
 		return p, c.checkCiliumsDriverIsOff(ctx)
 	}

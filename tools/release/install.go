@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"time"
 
 	chartv2 "helm.sh/helm/v4/pkg/chart/v2"
@@ -57,6 +58,7 @@ func install(ctx context.Context, o installer.Options, to, dir string, prebuilt 
 		}
 		return built.chart, err
 	}
+	o.BackupDir = filepath.Dir(filepath.Clean(dir)) // The next build empties dir itself.
 	err = installer.Run(ctx, o)
 	if result != nil { // The build has replaced the previous chart, and a failure may call for a Helm command.
 		result.printVariables(os.Stdout)
