@@ -134,7 +134,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: must be 1s to 8760h
-                      rule: '!self.matches(''^([0-9]{1,6}([.][0-9]{1,6})?(h|m|s|ms))+$'')
+                      rule: '!self.matches(''^([0-9]+([.][0-9]+)?(h|m|s|ms))+$'')
                         || duration(self) >= duration(''1s'') && duration(self) <=
                         duration(''8760h'')'
                 required:

@@ -69,6 +69,7 @@ admissionPolicies:
   # Warn of a Deployment that would run two pods with the same fixed address.
   fixedAddresses: true
   # Reject a new pod that has both nodeName and the limit of a network, because it would run without that network.
+  # Warn of a static pod that asks for a network.
   nodeName: true
   # Reject a claim or a pod that requests a network which its namespace may not join, so that it holds no device.
   namespaces: true

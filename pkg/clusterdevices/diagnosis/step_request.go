@@ -25,6 +25,10 @@ const CheckOperator = "start the operator, or read its log; to find it, run: " +
 
 // checkRequest checks that the pod asks for devices, in a way from which Kubernetes can make claims.
 func (t *diagnoser) checkRequest() {
+	if _, isStatic := t.pod.Annotations[corev1.MirrorPodAnnotationKey]; isStatic {
+		t.missing(seePending, "make it a DaemonSet", "the pod gets no device, because a static pod cannot have a claim")
+		return
+	}
 	for i := range t.Claims {
 		t.checkClaimExists(&t.Claims[i])
 	}
@@ -102,7 +106,8 @@ func explainRefusal(message, fallback string) advice.Advice {
 
 // checkNodeName finds a pod that has a node, although the scheduler has not handled its claims.
 func (t *diagnoser) checkNodeName() {
-	if t.pod.Spec.NodeName == "" || t.pod.Annotations[multus.AllocatedAnnotation] != "" {
+	_, isStatic := t.pod.Annotations[corev1.MirrorPodAnnotationKey]
+	if t.pod.Spec.NodeName == "" || t.pod.Annotations[multus.AllocatedAnnotation] != "" || isStatic {
 		return
 	}
 	bypassed := slices.ContainsFunc(t.limits, func(l limit) bool { _, ours := l.network(); return ours })

@@ -7,6 +7,7 @@ package reader
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 
@@ -15,6 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -195,10 +197,31 @@ func (r *Reader) Classes(ctx context.Context) (classes []*resourceapi.DeviceClas
 func (r *Reader) TaintRules(ctx context.Context) (rules []resourceapi.DeviceTaintRule, err error) {
 	err = each(ctx, "DeviceTaintRules", nil, r.Kube.ResourceV1().DeviceTaintRules().List,
 		func(rule *resourceapi.DeviceTaintRule) { rules = append(rules, *rule) })
+	// Before Kubernetes 1.37, the rules have the same fields under an older version.
+	for _, version := range []string{"v1beta2", "v1alpha3"} {
+		if isAbsent(err) {
+			rules, err = r.taintRulesIn(ctx, version)
+		}
+	}
 	if isAbsent(err) {
 		return nil, nil
 	}
 	return rules, err
+}
+
+func (r *Reader) taintRulesIn(ctx context.Context, version string) (rules []resourceapi.DeviceTaintRule, _ error) {
+	resource := schema.GroupVersionResource{Group: resourceapi.GroupName, Version: version, Resource: "devicetaintrules"}
+	var errs []error
+	err := each(ctx, "DeviceTaintRules", nil, r.untyped.Resource(resource).List, func(object *unstructured.Unstructured) {
+		var rule resourceapi.DeviceTaintRule
+		errs = append(errs, runtime.DefaultUnstructuredConverter.FromUnstructured(object.Object, &rule))
+		advice.Confine(&rule)
+		rules = append(rules, rule)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return rules, errors.Join(errs...)
 }
 
 // Nodes visits the Node with that name.

@@ -25,9 +25,16 @@ const PlannedAnnotation = "networkdriver.cilium.io/planned-name"
 // Deferred returns the claims with which a restored pod waits for its networks, or nil for a pod that was never
 // admitted. Anyone can make a pod look restored, so the claims name new templates, which have no content. They come to
 // exist only when the pod passes [Claims].
+//
+// A pod whose networks differ from the admitted ones gets nil too, because it may need other claims than it has. A copy
+// can look like that, and so does a new pod to which a later webhook has added a network.
 func Deferred(pod *corev1.Pod, namespace string) (claims []Claim) {
+	admitted := pod.Annotations[multus.AdmittedAnnotation]
+	if admitted == "" || admitted != pod.Annotations[multus.NetworksAnnotation] {
+		return nil
+	}
 	for _, entry := range pod.Spec.ResourceClaims {
-		if IsGenerated(entry) && pod.Annotations[multus.AdmittedAnnotation] != "" {
+		if IsGenerated(entry) {
 			var suffix [5]byte
 			rand.Read(suffix[:])
 			name := deferredPrefix + hex.EncodeToString(suffix[:])

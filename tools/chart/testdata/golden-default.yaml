@@ -2082,6 +2082,35 @@ spec:
       'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}' +
       '; if a device plugin serves the limit, give its DeviceClass the label networkdriver.cilium.io/skip-limit-check=true'
 ---
+# A static pod runs even if its mirror pod is refused, so this policy only warns. Kubelet logs the warning.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-static-pods
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.14.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+  matchConditions:
+  - name: is-mirror-pod
+    expression: "'kubernetes.io/config.mirror' in object.metadata.?annotations.orValue({})"
+  validations:
+  - expression: >-
+      !(object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
+      dyn(c).?resources.?limits.orValue({}).exists(name, name.startsWith('networkdriver.cilium.io/')))
+    message: a static pod cannot have a claim, so it runs without its second network; make it a DaemonSet
+---
 # A copy of a generated class keeps the label, also if it gets other names.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -2368,6 +2397,21 @@ spec:
     selector:
       matchExpressions: [{key: networkdriver.cilium.io/skip-limit-check, operator: NotIn, values: ["true"]}]
     parameterNotFoundAction: Allow
+  validationActions: [Warn]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-static-pods
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.14.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
+spec:
+  policyName: cilium-network-driver-static-pods
   validationActions: [Warn]
 ---
 apiVersion: admissionregistration.k8s.io/v1

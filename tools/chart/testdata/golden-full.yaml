@@ -2371,6 +2371,9 @@ webhooks:
           object.metadata.?annotations[?key].orValue('').trim() != '') ||
       object.spec.?resourceClaims.orValue([]).exists(entry, entry.name.matches('^multus-net[0-9]+$') &&
         entry.?resourceClaimTemplateName.orValue('').matches('^multus-[0-9a-f]{16}$'))
+  # A static pod cannot have claims, and its mirror pod would be refused for them.
+  - name: is-no-mirror-pod
+    expression: "!('kubernetes.io/config.mirror' in object.metadata.?annotations.orValue({}))"
   # Sidecars that other webhooks add must list the claims too.
   reinvocationPolicy: IfNeeded
   rules:
@@ -2395,6 +2398,9 @@ webhooks:
           object.metadata.?annotations[?key].orValue('').trim() != '') ||
       object.spec.?resourceClaims.orValue([]).exists(entry, entry.name.matches('^multus-net[0-9]+$') &&
         entry.?resourceClaimTemplateName.orValue('').matches('^multus-[0-9a-f]{16}$'))
+  # A static pod cannot have claims, and its mirror pod would be refused for them.
+  - name: is-no-mirror-pod
+    expression: "!('kubernetes.io/config.mirror' in object.metadata.?annotations.orValue({}))"
   reinvocationPolicy: IfNeeded
   rules:
   - apiGroups: [""]
@@ -3791,6 +3797,36 @@ spec:
       'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}' +
       '; if a device plugin serves the limit, give its DeviceClass the label networkdriver.cilium.io/skip-limit-check=true'
 ---
+# A static pod runs even if its mirror pod is refused, so this policy only warns. Kubelet logs the warning.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-static-pods
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.14.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+  matchConditions:
+  - name: is-mirror-pod
+    expression: "'kubernetes.io/config.mirror' in object.metadata.?annotations.orValue({})"
+  validations:
+  - expression: >-
+      !('k8s.v1.cni.cncf.io/networks' in object.metadata.annotations) &&
+      !(object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
+      dyn(c).?resources.?limits.orValue({}).exists(name, name.startsWith('networkdriver.cilium.io/')))
+    message: a static pod cannot have a claim, so it runs without its second network; make it a DaemonSet
+---
 # A copy of a generated class keeps the label, also if it gets other names.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -4078,6 +4114,21 @@ spec:
       matchExpressions: [{key: networkdriver.cilium.io/skip-limit-check, operator: NotIn, values: ["true"]}]
     parameterNotFoundAction: Allow
   validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-static-pods
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.14.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
+spec:
+  policyName: cilium-network-driver-static-pods
+  validationActions: [Warn]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

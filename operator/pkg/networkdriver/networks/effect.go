@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"go4.org/netipx"
 	"k8s.io/utils/ptr"
@@ -31,6 +32,11 @@ func withoutEffect(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) []string {
 	}
 	if r := spec.AddressReuse; r != nil && r.Mode == v2alpha1.AddressReuseNone && r.MaxPerNamespace > 0 {
 		notes = append(notes, "addressReuse.maxPerNamespace has no effect in mode None")
+	}
+	if r := spec.AddressReuse; r != nil && r.Retain != "" {
+		if _, err := time.ParseDuration(r.Retain); err != nil { // The CRD of release 0.13.0 has accepted such values.
+			notes = append(notes, "addressReuse.retain is too long and counts as 24h: write at most 8760h")
+		}
 	}
 	i := ptr.Deref(spec.Interface, v2alpha1.NetworkInterface{})
 	if ignore := ptr.Deref(i.ARPIgnore, 0); ignore >= 4 && ignore <= 7 {

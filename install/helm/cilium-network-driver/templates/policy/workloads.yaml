@@ -128,6 +128,43 @@ spec:
   validationActions: [{{ .action }}]
 {{- end }}
 ---
+# A static pod runs even if its mirror pod is refused, so this policy only warns. Kubelet logs the warning.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-static-pods
+  labels:
+    {{- include "network-driver.labels" $ | nindent 4 }}
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+  matchConditions:
+  - name: is-mirror-pod
+    expression: "'kubernetes.io/config.mirror' in object.metadata.?annotations.orValue({})"
+  validations:
+  - expression: >-
+      {{- if (.Values.multusAnnotations).enabled }}
+      !('k8s.v1.cni.cncf.io/networks' in object.metadata.annotations) &&
+      {{- end }}
+      !(object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
+      dyn(c).?resources.?limits.orValue({}).exists(name, name.startsWith('networkdriver.cilium.io/')))
+    message: a static pod cannot have a claim, so it runs without its second network; make it a DaemonSet
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-static-pods
+  labels:
+    {{- include "network-driver.labels" $ | nindent 4 }}
+spec:
+  policyName: cilium-network-driver-static-pods
+  validationActions: [Warn]
+---
 # A copy of a generated class keeps the label, also if it gets other names.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
