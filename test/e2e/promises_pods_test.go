@@ -6,6 +6,7 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,10 +25,19 @@ import (
 
 // This file has the networks and pods of TestPromises, and the checks that apply to each of those pods.
 
-// createNetwork waits until the network is Serving.
 func (s *promiseSite) createNetwork(name string, network promises.Network) {
 	spec, err := s.Spec(network)
 	require.NoError(s, err)
+	if network.Has(promises.Overlap) { // Only a network that has served goes on with an overlap.
+		harmless := maps.Clone(spec)
+		harmless["subnets"] = []any{map[string]any{"cidr": s.Fill("<site>.5.0/24")}}
+		s.applyNetwork(name, harmless)
+	}
+	s.applyNetwork(name, spec)
+}
+
+// applyNetwork waits until the network is Serving.
+func (s *promiseSite) applyNetwork(name string, spec map[string]any) {
 	text, err := json.Marshal(spec)
 	require.NoError(s, err)
 	s.network(name, string(text))

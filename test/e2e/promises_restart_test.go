@@ -78,6 +78,16 @@ func (s *promiseSite) checkRestarts(drops provokedDrops) {
 	s.judge(promises.RestartCausesNoEvent, s.app, cmp.Diff(events, s.eventCounts()))
 }
 
+// loseJournal starts an agent without the entries of its journal and its backup. A new pod shows that it has
+// restored the others. A running agent would write the entries again, so it is stopped first.
+func (s *promiseSite) loseJournal() {
+	pid := pidOf(containerOf(s.agentPods()[s.node.Name()]))
+	s.onNode(s.node, "kill -STOP "+pid+`
+find /run/cilium/networkdriver /run/cilium-network-driver -maxdepth 1 \( -name '*.json' -o -name '*.lease' \) -delete`)
+	s.killAgentPod()
+	s.stopMember(s.mustStartWitness())
+}
+
 // killAgentPod kills the agent's container, and waits until the next one is ready.
 func (s *promiseSite) killAgentPod() {
 	killed := containerOf(s.agentPods()[s.node.Name()])
@@ -92,25 +102,27 @@ func (s *promiseSite) killAgentPod() {
 // awaitScan returns the agent's metrics once they have drops of a new pod, whose policy lets it send nothing. That pod
 // takes the NIC's last device, and in a short range the last address. Its successor must then get both again.
 func (s *promiseSite) awaitScan() (metrics string) {
-	const role = "witness"
-	policy := s.policyFor(s.node.Name()+"-"+role, "policyTypes: [Egress]")
+	policy := s.policyFor(s.node.Name()+"-"+witnessRole, "policyTypes: [Egress]")
 	require.NoError(s, s.Apply(s.ctx, policy))
-	start := func() *member {
-		m := s.startMember(role, "main", s.plan.Main)
-		if m == nil {
-			s.FailNow()
-		}
-		return m
-	}
-	witness := start()
+	witness := s.mustStartWitness()
 	s.await(promises.DropsAreCounted, witness, func() string {
 		s.inNetNSOf(witness, "echo > /dev/udp/"+s.MainSubnet()+promises.Router+"/9; sleep 1")
 		return problemIf(s.dropped(s.agentMetrics(), traffic.PolicyEgress) == 0, "its policy's drops are not counted")
 	})
 	s.stopMember(witness)
-	s.stopMember(start())
+	s.stopMember(s.mustStartWitness())
 	require.NoError(s, s.Delete(s.ctx, policy))
 	return s.agentMetrics()
+}
+
+const witnessRole = "witness"
+
+func (s *promiseSite) mustStartWitness() *member {
+	m := s.startMember(witnessRole, "main", s.plan.Main)
+	if m == nil {
+		s.FailNow()
+	}
+	return m
 }
 
 // eventCounts returns how often the pod has had each event.

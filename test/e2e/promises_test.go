@@ -72,8 +72,22 @@ func keepPromises(t *testing.T, seeds ...uint64) *sync.Map {
 	for _, seed := range seeds {
 		plans = append(plans, namedPlan{fmt.Sprint(seed), promises.Generate(seed)})
 	}
-	return chartOnNamespaces(t, max(2, len(plans)), "networkPolicy.enabled=true", withoutClusterCIDRs).runPlans(plans)
+	e := chartOnNamespaces(t, max(2, len(plans)), "networkPolicy.enabled=true", withoutClusterCIDRs)
+	e.mustShell(virtualKubelet + rolledOut)
+	return e.runPlans(plans)
 }
+
+// virtualKubelet adds a node without a range, whose pod has an address from elsewhere. The operator's restart makes it
+// sample the pods again.
+const virtualKubelet = `kubectl create -f - <<'END'
+{apiVersion: v1, kind: Node, metadata: {name: virtual}, spec: {taints: [{key: virtual, effect: NoSchedule}]}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: remote, namespace: kube-system}, spec: {nodeName: virtual,
+  automountServiceAccountToken: false, tolerations: [{operator: Exists}], containers: [{name: app, image: app}]}}
+END
+kubectl -n kube-system patch pod remote --subresource=status --type=merge \
+  -p '{"status": {"phase": "Running", "podIP": "172.16.0.5", "podIPs": [{"ip": "172.16.0.5"}]}}'
+kubectl -n kube-system rollout restart deployment/cilium-network-driver-operator`
 
 // runPlans runs each plan on its own node. They run side by side, because they mostly wait for the agent's scans. The
 // keys of the result describe the known failures that have occurred.
@@ -150,6 +164,10 @@ func (s *promiseSite) run() {
 	s.restoreLimit()
 	var leave func()
 	s.checkUndisturbed(promises.OtherKeepsTraffic, connection, func() {
+		if !s.plan.Main.Has(promises.Tagged) {
+			s.checkTwoNetworks()
+			s.checkAddressOfHost()
+		}
 		for i, other := range s.plan.Others {
 			leave = s.visit(fmt.Sprint("other", i), other)
 			if i < len(s.plan.Others)-1 {
@@ -166,6 +184,8 @@ func (s *promiseSite) run() {
 	s.checkLiveLimit("6M", "")
 	s.checkLiveLimit("", "")
 	s.removePolicy()
+	s.checkUndisturbed(promises.LostJournalKeepsTraffic, connection, s.loseJournal)
+	s.checkMembers()
 
 	connection.close()
 	s.stopMember(s.app)

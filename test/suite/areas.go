@@ -60,7 +60,7 @@ func clusters() []cluster {
 				"TestLAN", "TestLANBehindRouter", "TestDHCPServerGuide",
 				"TestFixedAddresses", "TestServicesWithIPTables", "TestSLAAC", "TestNodePath",
 			}},
-			{name: "ranges", tests: []string{"TestClusterRanges"}},
+			{name: "ranges", tests: []string{"TestClusterRanges", "TestRanges"}},
 			{name: "bridges", tests: []string{
 				"TestBridgeLinks", "TestPolicyCases", "TestMigration", "TestMigrationWithoutAddressOwner", "TestGuestLease",
 			}},
@@ -105,7 +105,7 @@ func clusters() []cluster {
 			{name: "slaac", inChart: []string{"TestSLAACOnNode"}},
 			{name: "bandwidth", tests: []string{"TestBandwidth"}},
 			{name: "promises-on-node", inChart: []string{"TestPromisesOnNode"}},
-			{name: "ranges-on-node", inChart: []string{"TestClusterRangesOnNode"}},
+			{name: "ranges-on-node", inChart: []string{"TestClusterRangesOnNode", "TestRangesOnNode"}},
 			{name: "node-nic", inChart: []string{"TestIPvlanOnNodeNIC", "TestNodePathOnEmulatedNode"}},
 			{name: "guides", inChart: []string{"TestLANGuide", "TestDPDKGuide"}},
 			{name: "changes", inChart: []string{"TestRollingResize", "TestLimitsOfVFs", "TestNodeKeepsItsVFs"}},

@@ -12,17 +12,21 @@ const (
 	RestartKeepsClaim    Check = "a restart leaves the claim's status alone"
 	RestartCausesNoEvent Check = "a restart gives the pod no event"
 	RestartKeepsCounters Check = "a restart counts no drop again"
+	// LostJournalKeepsTraffic holds after the journal and its backup are gone.
+	LostJournalKeepsTraffic Check = "an agent without its journal keeps the pod's interfaces and traffic"
 )
 
 // The other network's coming and going takes nothing from the pod.
 const (
 	OtherKeepsTraffic Check = "another network leaves the pod's interfaces and traffic alone"
 	ReceivesVLANs     Check = "a pod with allowSpoofing receives its VLANs"
+	AnswersForItself  Check = "each of a pod's two networks answers only for its own address"
 )
 
 // The pod keeps its paths through eth0, and the node keeps its own connections.
 const (
 	KeepsEth0           Check = "the pod keeps its paths through eth0"
+	HostKeepsAddress    Check = "no container starts with the address of a running host"
 	NodeKeepsConnection Check = "the node keeps its connection to a host on the LAN"
 )
 
