@@ -3,7 +3,10 @@
 
 package v2alpha1
 
-import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+import (
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
 
 // ConditionNetworkConflicting is True on a network that has addresses of an older network on the same L2 segment, that
 // is, in the same VLAN and with a pool or a PF in common. Its condition Ready says whether claims can join.
@@ -135,4 +138,11 @@ type NetworkSubnetStatus struct {
 	//
 	// +required
 	Free int64 `json:"free"`
+}
+
+// ShowsService reports whether the network serves or has served. Addresses count too, because a network loses its
+// status when it is restored from a backup or recreated under its pods.
+func (s *CiliumNetworkDriverNetworkStatus) ShowsService() bool {
+	return s.HasServed || meta.IsStatusConditionTrue(s.Conditions, ConditionServing) ||
+		s.UsedAddresses+s.ReservedAddresses > 0
 }

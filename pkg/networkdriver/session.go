@@ -202,6 +202,7 @@ func (s *session) buildAddresses() addressing {
 		VMOf:          consumers.VMs{Checker: s.Consumers}.Of,
 	})
 	resolver := ipam.NewResolver(a.networks, a.Node.Labels, s.SharedSegment)
+	resolver.ClusterRanges = a.Cluster.List
 	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: s.NodeName, AddressesOf: hostnet.InterfaceAddresses(s.log)}
 	clusterCIDRs, _ := a.Config.clusterPrefixes() // Config.complete has checked the flag
 	servers := dhcp.NewClient(s.log, clusterCIDRs)

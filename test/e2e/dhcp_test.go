@@ -71,7 +71,7 @@ func TestDuplicateAddress(t *testing.T) {
 			e.networkName("lan"), field))
 	}
 	e.network("lan", `{namespaceSelector: {}, dhcp: {}}`)
-	patch(`"dhcp": null, ` + subnetUpTo(taken))
+	patch(`"dhcp": null, "duplicateAddressDetection": "Report", ` + subnetUpTo(taken))
 	e.networkTemplate("lan", "lan", "lan", `{"network": %q, "podIfName": "net1"}`)
 	e.pod("reported", e.node.Name(), "lan")
 	e.waitRunning("reported")

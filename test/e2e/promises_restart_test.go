@@ -83,7 +83,8 @@ func (s *promiseSite) checkRestarts(drops provokedDrops) {
 func (s *promiseSite) loseJournal() {
 	pid := pidOf(containerOf(s.agentPods()[s.node.Name()]))
 	s.onNode(s.node, "kill -STOP "+pid+`
-find /run/cilium/networkdriver /run/cilium-network-driver -maxdepth 1 \( -name '*.json' -o -name '*.lease' \) -delete`)
+find /run/cilium/networkdriver /run/cilium-network-driver -maxdepth 1 \
+  \( -name '*.json' -o -name '*.lease' -o -name id \) -delete`)
 	s.killAgentPod()
 	s.stopMember(s.mustStartWitness())
 }

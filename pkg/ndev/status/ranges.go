@@ -20,6 +20,8 @@ type Ranges struct {
 	Nodes    []netip.Prefix `json:"nodes,omitempty"`
 	// HasClusterCIDRs is true if the Helm value clusterCIDRs adds to them.
 	HasClusterCIDRs bool `json:"hasClusterCIDRs,omitempty"`
+	// Gap says why the operator may have missed ranges.
+	Gap clusterranges.Gap `json:"gap,omitempty"`
 }
 
 // rangesIn reads the list of one node, because all have the same ranges. It returns nil if none has a list.
@@ -27,7 +29,7 @@ func rangesIn(configs nodeConfigs) *Ranges {
 	for _, node := range slices.Sorted(maps.Keys(configs)) {
 		if list := clusterranges.Parse(configs[node].Annotations); list != nil {
 			routing := configs[node].Status.Routing
-			return &Ranges{list.Pods, list.Services, list.Nodes, routing != nil && routing.HasClusterCIDRs}
+			return &Ranges{list.Pods, list.Services, list.Nodes, routing != nil && routing.HasClusterCIDRs, list.Gap}
 		}
 	}
 	return nil
@@ -41,6 +43,8 @@ func (r *Ranges) String() string {
 	parts := []string{"pods " + someOf(r.Pods), "Services " + someOf(r.Services), "nodes " + someOf(r.Nodes)}
 	if r.HasClusterCIDRs {
 		parts = append(parts, "and clusterCIDRs")
+	} else if r.Gap != "" && len(r.Pods) > 0 {
+		parts = append(parts, "incomplete, because "+r.Gap.Cause())
 	}
 	return strings.Join(parts, "; ")
 }

@@ -128,6 +128,14 @@ func recordRules(moves []*move, i podinterface.Interface, err error) {
 // addsAddress reports whether applying the interface can add an address that its rules do not know yet.
 func addsAddress(i podinterface.Interface, former *types.Lease) bool {
 	lease := i.Config().Lease()
-	isNewLease := lease != nil && (former == nil || former.Address != lease.Address)
-	return isNewLease || !slices.ContainsFunc(i.Present(), isComplete)
+	switch {
+	case !slices.ContainsFunc(i.Present(), isComplete):
+		return true
+	case lease == nil:
+		return false
+	case former != nil:
+		return former.Address != lease.Address
+	}
+	// An agent that has lost its lease files gets a lease for the address that the pod is using.
+	return !slices.Contains(i.Link().IPs, lease.Address.String())
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -55,6 +56,8 @@ type Query struct {
 type Resolver struct {
 	// Prefixes is needed for networks with perNode subnets.
 	Prefixes *Prefixes
+	// ClusterRanges returns the operator's last list for this node, or nil.
+	ClusterRanges func() *clusterranges.List
 
 	reader *networkReader
 	// node returns the Node's labels, which select the subnets for this node.
@@ -66,7 +69,10 @@ type Resolver struct {
 // NewResolver returns a Resolver for one node. node returns the Node's labels, and sharedSegment reports which of the
 // node's pools share an L2 segment.
 func NewResolver(reader Reader, node func() labels.Set, sharedSegment v2alpha1.SharedSegment) *Resolver {
-	return &Resolver{reader: &networkReader{Reader: reader}, node: node, sharedSegment: sharedSegment}
+	return &Resolver{
+		ClusterRanges: func() *clusterranges.List { return nil },
+		reader:        &networkReader{Reader: reader}, node: node, sharedSegment: sharedSegment,
+	}
 }
 
 // Resolve returns the current network for each query. It reads each network and its prefix set once. It
@@ -164,13 +170,22 @@ func (r *Resolver) find(ctx context.Context, q Query, all []v2alpha1.CiliumNetwo
 	if err := r.checkConflicts(network, all); err != nil {
 		return nil, problem.NetworkConflict.Wrap(err)
 	}
-	// Only the operator knows the ranges in real use, and whether the network has served before.
-	ready := meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady)
-	if ready != nil && ready.Reason == v2alpha1.ReasonSubnetOverlaps && ready.ObservedGeneration == network.Generation {
+	if r.isHeldBack(network) {
 		return nil, problem.InvalidNetwork.Wrap(problem.Errorf("its subnet overlaps a range of the cluster").
 			Fix("ask an administrator to move the network to another subnet"))
 	}
 	return network, nil
+}
+
+// isHeldBack reports whether a network may not begin to serve, because its subnet overlaps a range of the cluster. The
+// operator knows the exact ranges. Until it has judged the network, the node's rounded list decides.
+func (r *Resolver) isHeldBack(network *v2alpha1.CiliumNetworkDriverNetwork) bool {
+	ready := meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady)
+	if ready != nil && ready.ObservedGeneration == network.Generation {
+		return ready.Reason == v2alpha1.ReasonSubnetOverlaps
+	}
+	list := r.ClusterRanges()
+	return list != nil && !network.Status.ShowsService() && list.MayOverlap(&network.Spec)
 }
 
 // checkConflicts keeps the cause out of the error's text, because it can name another tenant's network or pod.

@@ -6,6 +6,7 @@ package ipam
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 	"testing"
 
@@ -14,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -190,6 +192,27 @@ func TestResolveRefuses(t *testing.T) {
 	reader.err = errors.New("unreachable")
 	_, err := newResolver(reader).Resolve(t.Context(), []Query{{"storage", "team-a", "fast", ""}})
 	require.EqualError(t, err, "network storage: read the CiliumNetworkDriverNetworks: unreachable")
+}
+
+// The operator has judged no network here, as when it is down.
+func TestResolveHoldsBackAnOverlap(t *testing.T) {
+	list := &clusterranges.List{
+		Pods:     []netip.Prefix{netip.MustParsePrefix("10.244.0.0/20")},
+		Services: []netip.Prefix{netip.MustParsePrefix("192.168.200.0/24")},
+		Nodes:    []netip.Prefix{netip.MustParsePrefix("192.168.1.0/24")},
+	}
+	for cidr, isHeldBack := range map[string]bool{"10.244.3.0/24": true, "10.9.0.0/24": false, "192.168.0.0/16": false} {
+		reader := newReader()
+		reader.networks["open"].Subnets = []v2alpha1.NetworkSubnet{{CIDR: cidr}}
+		resolver := newResolver(reader)
+		resolver.ClusterRanges = func() *clusterranges.List { return list }
+		_, err := resolver.Resolve(t.Context(), []Query{{"open", "team-a", "fast", ""}})
+		if isHeldBack {
+			require.ErrorContains(t, err, "overlaps a range of the cluster", cidr)
+		} else {
+			require.NoError(t, err, cidr)
+		}
+	}
 }
 
 // Addresses are reserved only if the network enables address reuse.

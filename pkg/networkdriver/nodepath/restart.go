@@ -15,20 +15,20 @@ import (
 )
 
 // undecided returns the destinations of the present routes that may be for a device that is not found in its pod yet,
-// or for one that an incomplete table lacks.
+// for one whose lease the agent has lost, or for one that an incomplete table lacks.
 func (r *Reconciler) undecided(pods []*pod, present routes, isComplete bool) (addrs []netip.Addr) {
 	if isComplete || r.accounted == nil {
 		r.accounted = map[netip.Addr]bool{}
 	}
 	for to := range present {
-		isUnlocated := false
+		isUnknown := false
 		for _, p := range pods {
 			if p.mayHave(to) {
 				r.accounted[to] = true
-				isUnlocated = isUnlocated || p.State.Unlocated()
+				isUnknown = isUnknown || p.State.Unlocated() || p.lacksLease()
 			}
 		}
-		if isUnlocated || !isComplete && !r.accounted[to] {
+		if isUnknown || !isComplete && !r.accounted[to] {
 			addrs = append(addrs, to)
 		}
 	}
@@ -41,10 +41,20 @@ func (p *pod) mayHave(addr netip.Addr) bool {
 		return true
 	}
 	prefixes := slices.Clone(ptr.Deref(p.Config.InPod(), types.Network{}).Addresses)
-	for _, text := range p.FormerIPs { // Without the journal, only the claim's status has the address of a lease.
+	// Without its lease file, only the claim's status and the link have the address of a lease.
+	texts := p.FormerIPs
+	if p.lacksLease() {
+		texts = p.Attachment.IPs
+	}
+	for _, text := range texts {
 		if prefix, err := netip.ParsePrefix(text); err == nil {
 			prefixes = append(prefixes, prefix)
 		}
 	}
 	return slices.ContainsFunc(prefixes, func(prefix netip.Prefix) bool { return prefix.Addr() == addr })
+}
+
+// lacksLease reports whether the device is in its pod, and waits for a lease.
+func (p *pod) lacksLease() bool {
+	return p.Attachment != nil && !p.State.Releasing() && p.Config.UsesDHCP() && p.Config.Lease() == nil
 }

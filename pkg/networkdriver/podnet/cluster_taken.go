@@ -5,6 +5,7 @@ package podnet
 
 import (
 	"cmp"
+	"math/bits"
 	"net/netip"
 	"slices"
 
@@ -71,10 +72,10 @@ type contest struct {
 }
 
 // keepFormerRanges adds the ranges that a link's table already leads to eth0, unless the list is complete. A range that
-// an incomplete list lacks is only unknown, and the pod may be using it. The table's routes into the link's own subnet
-// are for LoadBalancer addresses, which each list has in full.
+// an incomplete list lacks is only unknown, and the pod may be using it. Small routes into the link's own subnet are
+// for LoadBalancer addresses, which each list has in full.
 func (c *contest) keepFormerRanges(present []netlink.Route, link int) {
-	if c.found.Complete {
+	if c.isComplete() {
 		return
 	}
 	subnets := podLinks{addrs: c.addrs}.subnets(link)
@@ -82,7 +83,9 @@ func (c *contest) keepFormerRanges(present []netlink.Route, link int) {
 	for _, r := range present {
 		to := destination(r)
 		isInSubnet := slices.ContainsFunc(subnets, func(subnet netip.Prefix) bool { return ipspec.Covers(subnet, to) })
-		if r.Table == firstClusterTable+link && !isInSubnet && !to.IsSingleIP() {
+		isSmall := to.Addr().BitLen()-to.Bits() < bits.Len(clusterranges.MaxBalancers)
+		isForBalancers := to.IsSingleIP() || (isInSubnet && isSmall)
+		if r.Table == firstClusterTable+link && !isForBalancers {
 			c.found.Pods = append(c.found.Pods, to)
 		}
 	}

@@ -80,6 +80,7 @@ func TestPlans(t *testing.T) {
 		}},
 		"a preferred route": {types.Network{Routes: []types.Route{favored}}, nil, []string{
 			"rule exception to 10.96.0.0/12: main",
+			"rule exception to 169.254.0.0/16: main",
 			"rule exception suppress 0: main",
 			"rule preferred: preferred",
 			"add 0.0.0.0/0 via 192.0.2.1 dev 3: preferred",

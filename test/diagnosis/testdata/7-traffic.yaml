@@ -1,6 +1,6 @@
 - name: duplicate address
   ways: [limit]
-  patch: {subnet: {ranges: [{from: 10.9.0.1, to: 10.9.0.1}]}}
+  patch: {network: {spec: {duplicateAddressDetection: Report}}, subnet: {ranges: [{from: 10.9.0.1, to: 10.9.0.1}]}}
   reasons: [DuplicateAddress]
   cause: the host with MAC address .* has 10.9.0.1
   fix: exclude such addresses from the network, and recreate the pod

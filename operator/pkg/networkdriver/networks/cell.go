@@ -154,7 +154,7 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	err = builder.ControllerManagedBy(mgr).Named("kept-addresses").
 		For(&v2alpha1.CiliumNetworkDriverNetwork{}, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		WatchesRawSource(addresses.source(func(a *address) string {
-			if a.inUse() {
+			if a.inUse() && a.owner == "" { // An owner's new address ends the reservation of its former one.
 				return ""
 			}
 			return a.network

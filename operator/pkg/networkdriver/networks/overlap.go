@@ -11,16 +11,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 )
 
-// noteService sets hasServed once the status shows it. Addresses count too, because a network loses its status when it
-// is restored from a backup or recreated under its pods.
-func noteService(network *v2alpha1.CiliumNetworkDriverNetwork) {
-	status := &network.Status
-	if meta.IsStatusConditionTrue(status.Conditions, v2alpha1.ConditionServing) ||
-		status.UsedAddresses+status.ReservedAddresses > 0 {
-		status.HasServed = true
-	}
-}
-
 // holdBackOverlap keeps a network from beginning to serve while its subnet would cut pods off from a part of the cluster.
 // One that has served goes on, because a new node can cause an overlap at any time. stored is the network before the
 // present changes of its status.

@@ -154,7 +154,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	}
 	before := network.DeepCopy()
 	overlaps, knowsRanges := r.ranges.WrittenOverlaps(network)
-	noteService(network)
+	network.Status.HasServed = network.Status.ShowsService()
 	if !knowsRanges && !network.Status.HasServed {
 		return reconcile.Result{}, nil // The finder's first result brings the network back.
 	}
@@ -162,7 +162,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	moreEventsIn := r.balancers.Report(network, r.index.allocatedIn(network.Name))
 	count(network, r.index.ofNetwork(network.Name), r.index.claimsOf(network.Name), r.reportPrefixes(network))
 	setConditions(network, neighbors, r.index.near(network), r.segments.Between)
-	noteService(network)
+	network.Status.HasServed = network.Status.ShowsService()
 	holdBackOverlap(network, before, overlaps)
 	r.classes.SetCondition(network)
 	r.ranges.Report(network)
@@ -170,7 +170,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 		return reconcile.Result{}, err
 	}
 	result := reconcile.Result{RequeueAfter: r.reportNodes(ctx, network)}
-	noteService(network)
+	network.Status.HasServed = network.Status.ShowsService()
 	r.metrics.set(network)
 	if meta.IsStatusConditionTrue(network.Status.Conditions, v2alpha1.ConditionNetworkConflicting) {
 		result.RequeueAfter = conflictDelay // No event reports the release of another network's address.

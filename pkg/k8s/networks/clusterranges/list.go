@@ -13,6 +13,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -37,6 +38,22 @@ type List struct {
 	Balancers []netip.Addr `json:"balancers,omitempty"`
 	// Overlaps are those of the subnets of this node's pods.
 	Overlaps []Overlap `json:"overlaps,omitempty"`
+}
+
+// MayOverlap reports whether a subnet of the network overlaps the list's pods or Services. The nodes' LAN does not
+// count.
+func (l List) MayOverlap(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
+	if !spec.SharesRoutesWithEth0() {
+		return false
+	}
+	for _, subnet := range spec.Subnets {
+		overlaps := subnet.Prefix().Overlaps
+		isLAN := slices.ContainsFunc(l.Nodes, overlaps)
+		if !isLAN && slices.ContainsFunc(slices.Concat(l.Pods, l.Services), overlaps) {
+			return true
+		}
+	}
+	return false
 }
 
 // Gap is a reason why a list is not complete.

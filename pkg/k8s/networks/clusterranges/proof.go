@@ -185,7 +185,8 @@ func (s *Sources) listPods(ctx context.Context, api corev1client.PodsGetter, mor
 	for i := range list.Items {
 		pod := &list.Items[i]
 		_, hasNode := s.ofKubernetes[pod.Spec.NodeName]
-		if hasNode && !pod.Spec.HostNetwork && len(pod.Status.PodIPs) > 0 {
+		isVirtual := slices.Contains(s.virtual, pod.Spec.NodeName)
+		if hasNode && !isVirtual && !pod.Spec.HostNetwork && len(pod.Status.PodIPs) > 0 {
 			pods = append(pods, sampledPod{pod.Namespace, pod.Spec.NodeName, addressesOf(pod)})
 		}
 	}

@@ -62,6 +62,10 @@ func TestProof(t *testing.T) {
 		"a tenant's default network":  {pods: flannel + "a-team/a/192.168.1.5 a-team/b/192.168.1.6", want: ofNodes},
 		"a tenant and a node":         {pods: flannel + "a-team/a/192.168.1.5 team/virtual/172.16.0.5", want: ofNodes},
 
+		"a virtual kubelet with a podCIDR, before any other pod": {
+			objects: "{kind: Node, metadata: {name: c, labels: {type: virtual-kubelet}}, spec: {podCIDRs: [10.244.2.0/24]}}",
+			pods:    "kube-system/c/172.16.0.5", isGuess: true, want: ofNodes,
+		},
 		"Antrea with pools for namespaces": {
 			pods: flannel + "x/a/10.9.0.5 y/a/10.8.0.5", want: ofNodes, gap: GapPods,
 		},
@@ -146,6 +150,10 @@ func sourcesWith(t *testing.T, objects string) *Sources {
 		object := &unstructured.Unstructured{}
 		require.NoError(t, yaml.Unmarshal([]byte(line), &object.Object))
 		switch object.GetKind() {
+		case "Node":
+			node := &corev1.Node{}
+			require.NoError(t, yaml.Unmarshal([]byte(line), node))
+			sources.AddNode(node)
 		case "CiliumNode":
 			sources.AddCiliumNode(object.GetName(), OfCiliumNode(object))
 		case "ConfigMap":

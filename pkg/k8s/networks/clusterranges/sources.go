@@ -16,6 +16,7 @@ type Sources struct {
 	// These have the pod ranges that each assigner has given to the nodes.
 	ofKubernetes, ofCilium, ofCalico byNode
 
+	virtual           []string
 	calicoPools       []netip.Prefix
 	cilium            CiliumMode
 	services          []netip.Prefix
@@ -24,8 +25,11 @@ type Sources struct {
 
 type byNode map[string][]netip.Prefix
 
-// AddNode reads the Node's name, podCIDRs and addresses.
+// AddNode reads the Node's name, labels, podCIDRs and addresses.
 func (s *Sources) AddNode(node *corev1.Node) {
+	if node.Labels["type"] == "virtual-kubelet" { // Its pods do not use the podCIDR that Kubernetes may give it.
+		s.virtual = append(s.virtual, node.Name)
+	}
 	if s.ofKubernetes == nil {
 		s.ofKubernetes = byNode{}
 	}

@@ -85,8 +85,8 @@ func (s *store) administratorOf(pod kubetypes.UID) (container string, known bool
 
 // Administers reports whether a container of the pod is known to be privileged or to have NET_ADMIN.
 func (ch *Checker) Administers(pod kubetypes.UID) bool {
-	container, _ := ch.pods.administratorOf(pod)
-	return container != ""
+	kept, _ := ch.pods.of(pod)
+	return slices.ContainsFunc(kept.containers, func(c container) bool { return c.has == netAdmin || c.privileged })
 }
 
 // WasUnprivileged reports whether the pod is known to have ended without a container that was privileged or had

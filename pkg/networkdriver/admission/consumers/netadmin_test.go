@@ -42,6 +42,23 @@ func TestAdministrator(t *testing.T) {
 	}
 }
 
+func TestAdministers(t *testing.T) {
+	for name, c := range map[string]struct {
+		context *corev1.SecurityContext
+		want    bool
+	}{
+		"another capability": {adding("NET_RAW"), false},
+		"NET_ADMIN":          {adding("NET_ADMIN"), true},
+		"privileged":         {&corev1.SecurityContext{Privileged: new(true)}, true},
+	} {
+		pod := podWith("running", "shared")
+		pod.Spec.InitContainers = []corev1.Container{{Name: "this", SecurityContext: c.context}}
+		var ch Checker
+		require.NoError(t, ch.pods.Replace([]any{pod}, ""))
+		require.Equal(t, c.want, ch.Administers(pod.UID), name)
+	}
+}
+
 func TestAdministered(t *testing.T) {
 	plain := podWith("holder", "shared")
 	plain.Namespace = "ns"

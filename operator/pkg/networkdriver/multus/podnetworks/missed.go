@@ -85,10 +85,12 @@ func (m missedPods) report(ctx context.Context) (found bool, _ error) {
 	return len(missed) > 0, nil
 }
 
-// isServed reports whether a pod has its networks from the webhook or from Multus, or needs none.
+// isServed reports whether a pod has its networks from the webhook or from Multus, or needs none. A static pod
+// cannot have any, and recreating it would not help.
 func isServed(pod corev1.Pod) bool {
 	selections, err := multus.ParseNetworks(pod.Annotations[multus.NetworksAnnotation], pod.Namespace)
-	return err == nil && len(selections) == 0 || pod.Spec.HostNetwork ||
+	_, isStatic := pod.Annotations[corev1.MirrorPodAnnotationKey]
+	return err == nil && len(selections) == 0 || pod.Spec.HostNetwork || isStatic ||
 		pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed ||
 		pod.Annotations[multus.NetworkStatusAnnotation] != "" || pod.Annotations[multus.AdmittedAnnotation] != "" ||
 		slices.ContainsFunc(pod.Spec.ResourceClaims, plan.IsGenerated)
