@@ -38,9 +38,9 @@ func convertCommand(config *genericclioptions.ConfigFlags, print *printing, stre
 from files or from all namespaces of the cluster. Prints ClusterConfigs, DeviceClasses, networks and claim templates,
 and changes nothing in the cluster. Include your workloads and Nodes. Files may have %d MiB together.
 
-Standard error names every field that is not carried or whose meaning changes, and each restriction that is loosened.
-It ends with a summary of the workloads. If an object cannot be converted, a route is lost or a workload will not start,
-the command prints the rest and exits with status 1.`, manifest.MaxMiB),
+Standard error begins with a verdict for each workload. It then names every field that is not carried or whose meaning
+changes, and each restriction that is loosened. If an object cannot be converted, a route is lost or a workload will not
+start, the command prints the rest and exits with status 1.`, manifest.MaxMiB),
 		Example: `  kubectl ndev convert > converted.yaml    # from the cluster
   kubectl ndev convert -f manifests/       # from the YAML and JSON files below a directory
   helm template . | kubectl ndev convert -f -`,
@@ -108,7 +108,7 @@ func (p *printing) conversion(streams genericiooptions.IOStreams, result convert
 	if err := p.manifests(streams.Out, result.Objects); err != nil {
 		return err
 	}
-	for _, line := range slices.Concat(result.Report, result.Summary) {
+	for _, line := range slices.Concat(result.Summary, result.Report) {
 		fmt.Fprintln(streams.ErrOut, advice.Safe(line))
 	}
 	if result.Failed > 0 {

@@ -93,7 +93,11 @@ func (c *converter) readDefinition(root *fields, name types.NamespacedName) {
 	if !spec.has("config") {
 		spec.fail("config", "is missing; copy the CNI configuration from the nodes into it")
 	}
-	config := spec.embedded("config")
+	c.readCNIConfig(a, spec.embedded("config"))
+}
+
+// readCNIConfig reads a plugin's configuration, or a list of them.
+func (c *converter) readCNIConfig(a *attachment, config *fields) {
 	plugins := config.children("plugins")
 	if len(plugins) == 0 {
 		plugins = []*fields{config}

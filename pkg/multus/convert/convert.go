@@ -110,6 +110,10 @@ type converter struct {
 	// nvPools are the pools of nv-ipam.
 	nvPools         map[nvPoolName]*nvPool
 	networkPolicies []networkPolicy
+	// hasUnreadGenerator is true if an object that is not converted may generate definitions.
+	hasUnreadGenerator bool
+	// hasOwnConfigs is true if the input shows that the driver has configs already.
+	hasOwnConfigs bool
 	// general holds the lines of the report that concern no single object.
 	general map[string]bool
 }
@@ -143,6 +147,7 @@ var kinds = []kind{
 	{schema.GroupKind{Group: nvidiaGroup, Kind: "MacvlanNetwork"}, (*converter).readMacvlanNetwork},
 	{schema.GroupKind{Group: nvidiaGroup, Kind: "HostDeviceNetwork"}, (*converter).readHostDeviceNetwork},
 	{schema.GroupKind{Group: nvidiaGroup, Kind: "IPoIBNetwork"}, (*converter).readIPoIBNetwork},
+	{schema.GroupKind{Group: "operator.openshift.io", Kind: "Network"}, (*converter).readAdditionalNetworks},
 	// Policies refer to the attachments of all other kinds.
 	{netpolicy.Kind.GroupKind(), (*converter).readNetworkPolicy},
 }
@@ -270,7 +275,7 @@ func (c *converter) result(objects []runtime.Object) (Result, error) {
 		result.Objects = append(result.Objects, content)
 	}
 	for _, s := range c.sources {
-		result.Report = append(result.Report, s.report()...)
+		s.notes = s.report()
 		if s.failed() {
 			result.Failed++
 			continue
@@ -283,6 +288,8 @@ func (c *converter) result(objects []runtime.Object) (Result, error) {
 		}
 	}
 	c.summarize(&result, checker)
+	c.adviseModule()
+	result.Report = append(reportOf(c.sources), result.Report...)
 	if len(c.general) > 0 {
 		result.Report = append(result.Report, "General advice:")
 	}
@@ -290,6 +297,28 @@ func (c *converter) result(objects []runtime.Object) (Result, error) {
 		result.Report = append(result.Report, "  "+advice)
 	}
 	return result, nil
+}
+
+// reportOf returns the sources' lines. A note that several sources have appears once, and the next line names the others.
+func reportOf(sources []*source) (lines []string) {
+	var notes []string
+	subjects := map[string][]string{}
+	for _, s := range sources {
+		for _, note := range s.notes {
+			if subjects[note] == nil {
+				notes = append(notes, note)
+			}
+			subjects[note] = append(subjects[note], s.name)
+		}
+	}
+	for _, note := range notes {
+		names := slices.Compact(subjects[note])
+		lines = append(lines, names[0]+": "+note)
+		if len(names) > 1 {
+			lines = append(lines, "  the same for "+strings.Join(names[1:], "; "))
+		}
+	}
+	return lines
 }
 
 // names hands out distinct DNS labels.

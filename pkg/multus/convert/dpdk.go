@@ -58,8 +58,25 @@ func containersAt(spec any) []any {
 	return slices.Concat(listAt(spec, "initContainers"), listAt(spec, "containers"))
 }
 
+const loadModule = "load the module vfio_pci at boot, because only the SR-IOV Network Operator did, and the agent does not"
+
+func (p *pool) needsModule() bool { return p.isPolicy && p.class.driver == vfioDriver }
+
+// adviseModule covers the pools that no verdict has covered.
+func (c *converter) adviseModule() {
+	for _, p := range c.pools {
+		if p.needsModule() && !p.hasWorkload {
+			c.general["The nodes of "+p.resourceKey+" must "+loadModule+"."] = true
+		}
+	}
+}
+
 // judgePool reports what a workload loses with the device plugin that served a pool.
 func (w *workload) judgePool(p *pool) {
+	p.hasWorkload = true
+	if p.needsModule() {
+		w.changes = append(w.changes, "resource "+p.resourceKey+": its nodes must "+loadModule)
+	}
 	if w.hasExclusiveCPUs && p.reportedTopology {
 		w.changes = append(w.changes, "resource "+p.resourceKey+": kubelet's Topology Manager no longer aligns its CPUs "+
 			"with the device's NUMA node; see the manual's page Low latency")

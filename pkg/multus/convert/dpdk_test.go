@@ -31,7 +31,7 @@ func TestDPDKVerdicts(t *testing.T) {
 		"a plugin with NUMA":       has(plugin(`"excludeTopology": false`), changes, "NUMA"),
 		"a plugin without NUMA":    has(plugin(`"excludeTopology": true`), starts),
 		"a pod that binds":         has(network("")+binder, may, "set deviceType: vfio-pci"),
-		"the advice for that pod":  has(network("deviceType: vfio-pci")+binder, starts),
+		"the advice for that pod":  has(network("deviceType: vfio-pci")+binder, "will change", loadModule),
 		"a pod without privileges": has(network("")+pod("a", "hugepages-1Gi: 1Gi", sys), starts),
 	})
 }

@@ -56,17 +56,12 @@ func (s *source) failed() bool { return s.failure != "" }
 // report returns the failure, or else the notes and a line for each field that nothing has read.
 func (s *source) report() []string {
 	if s.failed() {
-		return []string{s.name + ": not converted: " + s.failure}
+		return []string{"not converted: " + s.failure}
 	}
 	for _, f := range s.opened {
 		f.noteUnread()
 	}
-	lines := make([]string, len(s.notes))
-	for i, note := range s.notes {
-		lines[i] = s.name + ": " + note
-	}
-	slices.Sort(lines)
-	return slices.Compact(lines)
+	return slices.Compact(slices.Sorted(slices.Values(s.notes)))
 }
 
 // fields is a mapping in a source. It remembers the keys that were read, so that no other key is dropped silently. A

@@ -64,11 +64,19 @@ func (c *converter) grant(attachments []*attachment) {
 	}
 	for _, p := range c.pools {
 		p.poolGrants = c.resources[p.resourceKey].poolGrants
-		c.general["Pools and networks allow only what the input needs. If it lacks a workload that chooses addresses, "+
-			"a MAC address, sysctls or its default route, that forwards, or that has NET_ADMIN, "+
-			"include that workload."] = true
+	}
+	used := map[*attachment]bool{}
+	for _, w := range c.workloads {
+		for _, a := range w.attachments {
+			used[a] = true
+		}
 	}
 	for _, a := range attachments {
+		if !used[a] {
+			c.general["Pools and networks allow only what the input needs. If it lacks a workload that chooses addresses, "+
+				"a MAC address, sysctls or its default route, that forwards, or that has NET_ADMIN, "+
+				"include that workload."] = true
+		}
 		c.chooseOwnClass(a)
 	}
 }

@@ -161,7 +161,7 @@ func TestVerdicts(t *testing.T) {
 			"domain: {}, networks: [{multus: {networkName: a, default: true}}]"), "will not start: ", "remove default: true"),
 		"the operator's VFs": has(vfs(""), `"unmanaged":true`, "before you delete a policy", "!vfio_pci"),
 		"another's VFs":      has(vfs("externallyManaged: true"), "!unmanaged"),
-		"VFs for DPDK":       has(vfs("deviceType: vfio-pci"), "Load the module vfio_pci"),
+		"VFs for DPDK":       has(vfs("deviceType: vfio-pci"), loadModule),
 	})
 }
 

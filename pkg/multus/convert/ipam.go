@@ -65,12 +65,20 @@ func (c *converter) readIPAM(a *attachment, f *fields) {
 	default:
 		f.fail("type", "%.64q is not whereabouts, host-local, nv-ipam, static or dhcp; use one of them", a.ipam)
 	}
-	if len(a.subnets) > 0 {
+	if slices.ContainsFunc(a.subnets, (*subnet).isOpenEnded) {
 		a.source.advise("The IPAM plugins fill a range from the bottom, but the driver allocates any of its addresses. " +
 			"Exclude those of hosts that the input does not show.")
 	}
 	f.drop("dns", "use the pod's dnsConfig")
 	a.readRoutes(f)
+	if a.ipam == ipamWhereabouts && len(a.subnets) == 1 && a.subnets[0].perNode != nil {
+		a.routeOtherSlices(f, a.subnets[0].cidr)
+	}
+}
+
+// isOpenEnded reports whether the input gives the subnet's range no end, so that other hosts may live at its top.
+func (s *subnet) isOpenEnded() bool {
+	return s.perNode == nil && setOf(&s.ranges).Contains(netipx.PrefixLastIP(s.cidr))
 }
 
 // subnet returns the subnet of an address, and adds it if it is new.

@@ -90,9 +90,7 @@ func newDefinition(
 	}
 	a.noteUngranted()
 	lines := a.source.report()
-	for _, line := range lines[:min(len(lines), maxLiveNotes)] {
-		d.Notes = append(d.Notes, strings.TrimPrefix(line, ": "))
-	}
+	d.Notes = lines[:min(len(lines), maxLiveNotes)]
 	*a.source = source{}
 	return d, nil
 }

@@ -9,9 +9,11 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
-// This file reads the kinds from which the SR-IOV Network Operator and NVIDIA's Network Operator generate
+// This file reads the kinds from which the SR-IOV Network Operator, NVIDIA's Network Operator and OpenShift generate
 // NetworkAttachmentDefinitions.
 
 // readGenerator reads what those kinds have in common. The function read gets the spec, unless the input has the
@@ -81,6 +83,31 @@ func (c *converter) readHostDeviceNetwork(root *fields, name types.NamespacedNam
 			a.resourceName = "nvidia.com/" + a.resourceName
 		}
 	})
+}
+
+// readAdditionalNetworks reads the configuration of OpenShift's Cluster Network Operator. Each of its additional networks
+// is a source of its own, so that one cannot fail the others.
+func (c *converter) readAdditionalNetworks(root *fields, _ types.NamespacedName) {
+	root.ignore("spec") // The rest configures the primary network.
+	for _, item := range listAt(root.values, "spec", "additionalNetworks") {
+		texts := textsAt(item)
+		name := types.NamespacedName{Namespace: cmp.Or(texts["namespace"], metav1.NamespaceDefault), Name: texts["name"]}
+		s := c.newSource(root.source.name + ", additional network " + advice.Word(name.String()))
+		if other := c.attachments[name]; other != nil {
+			s.remarkf("ignored: %s defines the same network", other.source.name)
+			continue
+		}
+		values, _ := item.(map[string]any)
+		network := s.open("", values, false)
+		network.ignore("name", "namespace")
+		a := c.newAttachment(s, name)
+		if network.text("type") != "Raw" {
+			network.fail("type", "the converter reads only Raw; %s", includeDefinitions)
+			continue
+		}
+		network.required("rawCNIConfig")
+		c.readCNIConfig(a, network.embedded("rawCNIConfig"))
+	}
 }
 
 // readNICPolicy reads the configurations of the device plugins in a NicClusterPolicy or a NicNodePolicy.

@@ -14,6 +14,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/multus/manifest"
 )
 
@@ -42,6 +43,7 @@ func (c *converter) readOthers(objects []manifest.Object) {
 		addresses := addressesOfPod(o)
 		c.podAddresses = append(c.podAddresses, addresses...)
 		kind := o.Text("kind")
+		c.hasOwnConfigs = c.hasOwnConfigs || kind == v2alpha1.ClusterConfigKind || kind == v2alpha1.NodeConfigKind
 		reason := whyNotConverted(o)
 		switch {
 		case o.Invalid != nil && (relatedText.MatchString(o.Invalid.Text) || len(c.sources) == 0):
@@ -50,6 +52,7 @@ func (c *converter) readOthers(objects []manifest.Object) {
 			c.newSource(o.File).remarkf("ignored: a document that mentions no network is invalid: %v", o.Invalid.Err)
 		case reason != "":
 			c.newSource(describe(o)).failf("%s", reason)
+			c.hasUnreadGenerator = c.hasUnreadGenerator || definesNetwork(o)
 		case kind == "Node" && o.Text("apiVersion") == "v1":
 			c.nodes = append(c.nodes, textsAt(o.Content, "metadata", "labels"))
 			c.links.readNode(o)
@@ -74,6 +77,8 @@ func (c *converter) readOthers(objects []manifest.Object) {
 	}
 }
 
+const includeDefinitions = `include the output of "kubectl get net-attach-def -A -o yaml"`
+
 // whyNotConverted returns "" unless an object of an unknown kind defines a network or a resource.
 func whyNotConverted(o manifest.Object) string {
 	name := o.Text("kind")
@@ -94,9 +99,10 @@ func whyNotConverted(o manifest.Object) string {
 		return "AMD's operator generates the device plugin's ConfigMap from it; convert that ConfigMap in its place"
 	case networkKind.MatchString(name), name == "Network" && group == "networking.gke.io",
 		o.Text("data", "DP_MACVTAP_CONF") != "":
-		return "the driver has no equivalent of this kind; if it generates a NetworkAttachmentDefinition, convert that"
+		return "the driver has no equivalent of this kind; if it generates NetworkAttachmentDefinitions, " +
+			includeDefinitions
 	case definesNetwork(o):
-		return "it defines a network inside another kind; convert the objects that it creates in its place"
+		return "it defines a network inside another kind; in its place, " + includeDefinitions
 	}
 	return ""
 }
@@ -129,15 +135,26 @@ func (c *converter) noteQuotas(attachments []*attachment) {
 
 // walk visits the mappings of a tree in a fixed order. It skips those below a mapping for which visit returns false.
 func walk(value any, visit func(map[string]any) bool) {
+	walkBelow(nil, value, func(_ []step, m map[string]any) bool { return visit(m) })
+}
+
+// step leads from a mapping to the value of one of its keys.
+type step struct {
+	from map[string]any
+	key  string
+}
+
+// walkBelow is like [walk], and also passes the steps that lead to each mapping.
+func walkBelow(steps []step, value any, visit func([]step, map[string]any) bool) {
 	switch value := value.(type) {
 	case []any:
 		for _, item := range value {
-			walk(item, visit)
+			walkBelow(steps, item, visit)
 		}
 	case map[string]any:
-		if visit(value) {
+		if visit(steps, value) {
 			for _, key := range slices.Sorted(maps.Keys(value)) {
-				walk(value[key], visit)
+				walkBelow(append(steps, step{value, key}), value[key], visit)
 			}
 		}
 	}

@@ -112,8 +112,6 @@ func (a *attachment) setParent(manager, parent, mode string) {
 			DeviceManagers: []string{manager}, ParentIfNames: []string{parent},
 		},
 	}
-	a.source.advise(fmt.Sprintf("A parent serves at most %d pods of a node, and a node without it reports Degraded.",
-		v2alpha1.NetworkLinks))
 }
 
 // parent returns the name of the attachment's parent, or "".

@@ -47,17 +47,12 @@ func (c *converter) readPolicy(root *fields, _ types.NamespacedName) {
 		spec.fail("deviceType", "%.64q is not netdevice or vfio-pci", deviceType)
 	}
 	p.class = readClass(spec, deviceType == vfioDriver)
-	if deviceType == vfioDriver {
-		root.source.advise("Load the module vfio_pci at boot on the nodes with DPDK pods. The SR-IOV Network Operator " +
-			"has loaded it only while it ran.")
-	}
 	if !spec.flag("externallyManaged") {
 		// The SR-IOV Network Operator drains one node after the other for these changes.
 		p.declarePFs(count, p.mtu, count > 0 || p.mtu > 0)
 		p.isUnmanaged = true // The operator hides these VFs with a udev rule.
 		root.source.advise("Stop the SR-IOV Network Operator and its config daemon before you delete a policy. " +
 			"Otherwise it can turn SR-IOV off in a card's firmware, which shows at the next reboot.")
-		root.source.advise("The agent drains no node. It changes the number of VFs when no VF of the PF is in use.")
 	}
 	notePolicy(spec)
 	c.definedBy[p.resourceKey] = root.source

@@ -41,6 +41,8 @@ type pool struct {
 	// isPolicy is true if a SriovNetworkNodePolicy defines the pool. linkType is that of the policy, in lower case.
 	isPolicy bool
 	linkType string
+	// hasWorkload is true if a workload of the input uses the pool.
+	hasWorkload bool
 	// guids is set if the agent gives the VFs their InfiniBand GUIDs.
 	guids *v2alpha1.GUIDRange
 	// mode is the mode of a macvlan or ipvlan parent.
@@ -187,8 +189,9 @@ func (c *converter) clusterConfigs() ([]runtime.Object, error) {
 			return nil, fmt.Errorf("a node's pools do not fit into a ClusterConfig; convert fewer objects: %w", err)
 		}
 		configs = append(configs, config)
-		c.general["Only one ClusterConfig can manage a node. Convert all objects in one run, and merge the result "+
-			"with the ClusterConfigs that you have."] = true
+		if c.hasOwnConfigs {
+			c.general["Only one ClusterConfig can manage a node. Merge the result with those that you have."] = true
+		}
 	}
 	return configs, nil
 }

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -35,11 +36,7 @@ const useRecreate = "set strategy: Recreate"
 
 // readController reads a pod, or an object with a pod template.
 func readController(object map[string]any) controller {
-	c := controller{replicas: 1}
-	spec := textsAt(object, "spec")
-	if count, err := strconv.ParseInt(cmp.Or(spec["replicas"], spec["parallelism"]), 10, 32); err == nil {
-		c.replicas = int(count)
-	}
+	c := controller{replicas: copiesIn(textsAt(object, "spec"))}
 	switch textsAt(object)["kind"] {
 	case "Deployment", "DeploymentConfig":
 		strategy := valueAt(object, "spec", "strategy")
@@ -67,6 +64,69 @@ func readController(object map[string]any) controller {
 		}
 	}
 	return c
+}
+
+// copiesIn returns how many copies a mapping asks for of the templates below it.
+func copiesIn(texts map[string]string) int {
+	return countOr1(cmp.Or(texts["replicas"], texts["parallelism"]))
+}
+
+func countOr1(text string) int {
+	count, err := strconv.ParseUint(text, 10, 31)
+	if err != nil {
+		return 1
+	}
+	return int(count)
+}
+
+// podsAt returns the number of pods that the template at the end of the steps makes. Operators nest their counts: a
+// JobSet has replicas of Jobs with a parallelism, and a LeaderWorkerSet has replicas of groups with a size.
+func podsAt(steps []step) int {
+	pods := int64(1)
+	for _, s := range steps {
+		texts := textsAt(s.from)
+		factor := copiesIn(texts)
+		switch {
+		case s.key == "workerTemplate" && s.from["leaderTemplate"] != nil:
+			factor = max(countOr1(texts["size"])-1, 0)
+		case s.key == "workerTemplate":
+			factor = countOr1(texts["size"])
+		}
+		pods = min(pods*int64(factor), math.MaxInt32)
+		pods = min(pods*int64(countOr1(texts["numOfHosts"])), math.MaxInt32) // A replica of Ray can be several pods.
+	}
+	return int(pods)
+}
+
+// roleAt returns what tells a template from the others of its object, or "".
+func roleAt(steps []step) string {
+	for i := len(steps) - 1; i > 0; i-- {
+		texts := textsAt(steps[i].from)
+		name := cmp.Or(texts["name"], texts["groupName"], textsAt(steps[i].from, "metadata")["name"])
+		switch key := steps[i].key; {
+		case name != "":
+			return name
+		case key != "spec" && key != "template":
+			return key
+		}
+	}
+	return ""
+}
+
+// isNested reports whether the steps lead into another object, as in a Template of OpenShift.
+func isNested(steps []step) bool {
+	return len(steps) > 0 && slices.ContainsFunc(steps[1:], func(s step) bool { return s.from["kind"] != nil })
+}
+
+// podsOfJob returns how many pods of a workload and of the other roles of its object need an address of the network.
+func (c *converter) podsOfJob(w *workload, a *attachment) int {
+	pods, _ := c.podsOf(w)
+	for _, other := range w.job {
+		if other != w && slices.Contains(other.attachments, a) {
+			pods += other.replicas
+		}
+	}
+	return pods
 }
 
 // scaled returns a limit of a rolling update as a number of pods. An invalid limit counts as 0.
@@ -188,9 +248,9 @@ func (c *converter) judgeReplicas(w *workload, index int, demand int64) {
 		change("a rolling update never ends, because the new pod's probe finds the old pod's address %s; %s, or set %s",
 			fixed[0], w.stallFix, report)
 	case len(w.selections[index].IPs) > 0, capacity <= 0:
-	case int64(pods) > capacity:
+	case int64(c.podsOfJob(w, a)) > capacity:
 		w.failf("%sits %d pods share %d addresses in the whole cluster, so some of them wait; enlarge the range",
-			prefix, pods, capacity)
+			prefix, c.podsOfJob(w, a), capacity)
 	case demand > capacity:
 		change("the workloads need %d addresses and the whole cluster has %d, so some pods wait; enlarge the range",
 			demand, capacity)

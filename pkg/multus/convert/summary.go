@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -19,19 +20,45 @@ type PodChecker interface {
 	CheckRestriction(template *resourceapi.ResourceClaimTemplate) error
 }
 
-// verdict is a section of the summary.
+// verdict is what the summary says about one workload.
 type verdict struct {
-	count int
-	lines []string
+	title   string
+	details []string
 }
 
-// add lists a workload, with a line for each distinct detail.
-func (v *verdict) add(title string, details ...string) {
-	v.count = v.count + 1
-	v.lines = append(v.lines, "  "+title)
-	for _, detail := range slices.Compact(slices.Sorted(slices.Values(details))) {
-		v.lines = append(v.lines, "    "+detail)
+func newVerdict(title string, details ...string) verdict {
+	return verdict{title, slices.Compact(slices.Sorted(slices.Values(details)))}
+}
+
+// linesOf prints each detail once. One that several verdicts have gets a number, to which the later ones refer.
+func linesOf(verdicts []verdict) (lines []string) {
+	uses := map[string]int{}
+	for _, v := range verdicts {
+		for _, detail := range v.details {
+			uses[detail]++
+		}
 	}
+	labels := map[string]string{}
+	for _, v := range verdicts {
+		var own, earlier []string
+		for _, detail := range v.details {
+			switch {
+			case labels[detail] != "":
+				earlier = append(earlier, labels[detail])
+			case uses[detail] > 1:
+				labels[detail] = fmt.Sprintf("[%d]", len(labels)+1)
+				own = append(own, "    "+detail+" "+labels[detail])
+			default:
+				own = append(own, "    "+detail)
+			}
+		}
+		title := "  " + v.title
+		if len(earlier) > 0 {
+			title += "; see " + strings.Join(earlier, ", ")
+		}
+		lines = append(append(lines, title), own...)
+	}
+	return lines
 }
 
 // summarize judges the workloads. Call it after the sources have written their reports.
@@ -40,7 +67,7 @@ func (c *converter) summarize(result *Result, checker PodChecker) {
 		result.Summary = []string{"Summary: the input has no workloads. Include them to learn whether they will start."}
 		return
 	}
-	var unchanged, changed, doubtful, stopped verdict
+	var unchanged, changed, doubtful, stopped []verdict
 	demand := c.countDemand()
 	for _, w := range c.workloads {
 		c.judge(w, demand)
@@ -56,30 +83,37 @@ func (c *converter) summarize(result *Result, checker PodChecker) {
 		if checker == nil {
 			w.doubts = append(w.doubts, "for the checks of the webhook and the agent, run this command on Linux")
 		}
+		if w.failure == "" {
+			w.takeNotes()
+		}
 		switch {
 		case w.failure != "":
-			stopped.add("will not start: " + w.name + ": " + w.failure)
+			stopped = append(stopped, newVerdict("will not start: "+w.name+": "+w.failure))
 		case len(w.doubts) > 0:
-			doubtful.add("may start: "+w.name, slices.Concat(w.doubts, w.changes)...)
+			doubtful = append(doubtful, newVerdict("may start: "+w.name, slices.Concat(w.doubts, w.changes)...))
 		case len(w.changes) > 0:
-			changed.add("will change: "+w.name, w.changes...)
+			changed = append(changed, newVerdict("will change: "+w.name, w.changes...))
 		default:
-			unchanged.add("will start: " + w.name)
+			unchanged = append(unchanged, newVerdict("will start: "+w.name))
 		}
 	}
 	head := fmt.Sprintf("Summary of the workloads: %d will start, %d will start with changes, %d will not start.",
-		unchanged.count, changed.count, stopped.count)
-	if doubtful.count > 0 {
-		head += fmt.Sprintf(" %d more passed the checks, but depend on something that was not checked.", doubtful.count)
+		len(unchanged), len(changed), len(stopped))
+	if len(doubtful) > 0 {
+		head += fmt.Sprintf(" %d more passed the checks, but depend on something that was not checked.", len(doubtful))
 	}
-	result.Summary = slices.Concat([]string{head}, unchanged.lines, changed.lines, doubtful.lines, stopped.lines)
-	result.Stopped = stopped.count
+	result.Summary = append([]string{head}, linesOf(slices.Concat(stopped, doubtful, changed, unchanged))...)
+	result.Stopped = len(stopped)
 }
 
 // judge applies what the converter knows about a workload's networks.
 func (c *converter) judge(w *workload, demand map[string]int64) {
 	for i, a := range w.attachments {
 		s := w.selections[i]
+		if a == nil && c.hasUnreadGenerator {
+			w.failf("the input lacks its network %s; %s", s.Network, includeDefinitions)
+			continue
+		}
 		if a == nil {
 			w.failf("the input lacks its network %s; include it, or pass --namespace", s.Network)
 			continue
@@ -131,7 +165,19 @@ func (c *converter) addResourceChanges(w *workload, name string) {
 	}
 }
 
+// takeNotes removes from the report what the workload's verdict says already.
+func (w *workload) takeNotes() {
+	for _, s := range w.sources {
+		for _, detail := range slices.Concat(w.doubts, w.changes) {
+			s.notes = slices.DeleteFunc(s.notes, func(note string) bool {
+				return strings.HasSuffix(detail, ": "+strings.TrimPrefix(note, "warning: "))
+			})
+		}
+	}
+}
+
 func (w *workload) addChanges(subject string, from *source) {
+	w.sources = append(w.sources, from)
 	for _, change := range from.changes {
 		w.changes = append(w.changes, subject+": "+change)
 	}

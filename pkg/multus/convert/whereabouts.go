@@ -7,6 +7,7 @@ import (
 	"math/big"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go4.org/netipx"
@@ -28,7 +29,11 @@ func (c *converter) readWhereabouts(a *attachment, f *fields) {
 	if gateway := f.address("gateway"); gateway.IsValid() {
 		a.setWhereaboutsGateway(f, gateway)
 	}
-	f.ignore("datastore", "kubernetes", "configuration_path", "log_file", "log_level")
+	a.readNodeSlices(f, subnets)
+	// These configure how whereabouts keeps its records.
+	f.ignore("datastore", "kubernetes", "configuration_path", "log_file", "log_level", "etcd_host", "etcd_username",
+		"etcd_password", "etcd_key_file", "etcd_cert_file", "etcd_ca_cert_file", "leader_lease_duration",
+		"leader_renew_deadline", "leader_retry_period", "reconciler_cron_expression", "sleep_for_race")
 	advice := "The driver does not know the addresses that whereabouts has given out. " +
 		"To exclude them, pass --exclude-allocated or include the IPPools."
 	for _, s := range subnets {
@@ -39,6 +44,47 @@ func (c *converter) readWhereabouts(a *attachment, f *fields) {
 		}
 	}
 	a.source.advise(advice)
+}
+
+// readNodeSlices reads node_slice_size, with which whereabouts gives each node a part of the range. Its pods keep the
+// prefix length of the whole range, so the slices matter only where they are routed.
+func (a *attachment) readNodeSlices(f *fields, subnets []*subnet) {
+	const key = "node_slice_size"
+	if !f.has(key) {
+		return
+	}
+	length, err := strconv.ParseUint(strings.TrimPrefix(f.rawText(key), "/"), 10, 7)
+	switch {
+	case err != nil:
+		f.fail(key, "%.64q is not a prefix length such as /28", f.rawText(key))
+	case a.plugin != pluginIPvlan || a.parent() == "" || a.isIPvlanL2():
+		f.changed(key, "all nodes allocate from the whole range; if routers have routes to the slices, set the "+
+			"subnet's perNode")
+	case len(subnets) != 1 || subnets[0].gateway.IsValid():
+		f.lost(key, "all nodes allocate from the whole range, so the routes to their slices break; use one subnet "+
+			"with perNode and no gateway")
+	default:
+		s := subnets[0]
+		s.perNode = &v2alpha1.SubnetPerNode{PrefixLength: int32(length)}
+		s.ranges.AddPrefix(s.cidr) // A slice replaces range_start and range_end.
+		f.changed(key, "a node may get another slice than before, unless its CiliumNetworkDriverPrefixSet lists it")
+	}
+}
+
+// routeOtherSlices keeps the whole range on the link, although a pod now has the prefix length of its node's slice.
+func (a *attachment) routeOtherSlices(f *fields, whole netip.Prefix) {
+	onLink := netip.IPv6Unspecified()
+	if whole.Addr().Is4() {
+		onLink = netip.IPv4Unspecified()
+	}
+	a.routes = slices.DeleteFunc(a.routes, func(r route) bool { return r.to == whole && !r.via.IsValid() })
+	// A network refuses a route to its subnet that has the default metric.
+	a.routes = append(a.routes, route{to: whole, metric: 1, at: f})
+	for i, r := range a.routes {
+		if !r.via.IsValid() && r.to.Addr().Is4() == onLink.Is4() {
+			a.routes[i].via = onLink
+		}
+	}
 }
 
 // allocatedIn returns ranges that cover the addresses that whereabouts has given out in a subnet.

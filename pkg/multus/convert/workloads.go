@@ -20,6 +20,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/manifest"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
 // workload is a pod or a pod template that uses a network or a resource of the input.
@@ -35,6 +36,8 @@ type workload struct {
 	// failure is the first known reason why its pods will not start.
 	failure string
 	changes []string
+	// sources are the objects whose changes it has.
+	sources []*source
 	// doubts are reasons why its pods may not start, which the converter cannot check.
 	doubts []string
 	// bindings are the binding plugins of a KubeVirt machine.
@@ -46,6 +49,9 @@ type workload struct {
 	// isMachine is true for a KubeVirt machine.
 	isMachine bool
 	controller
+	// role tells its template from the others of its object. job has all of those, if they run together.
+	role string
+	job  []*workload
 	// These are the results of the functions with the same names.
 	hasExclusiveCPUs, mayBindDrivers, mayBypassPolicy, hasNetAdmin, isExempt, addsNetRaw, servesDHCP bool
 }
@@ -60,8 +66,12 @@ var templateParameter = regexp.MustCompile(`\$\{\w{1,64}\}`)
 // readWorkloads reports whether an object has workloads.
 func (c *converter) readWorkloads(o manifest.Object) (found bool) {
 	doubts := sync.OnceValue(func() []string { return doubtsAbout(o) })
-	for _, w := range findPods(o.Content) {
+	pods := findPods(o.Content)
+	for _, w := range pods {
 		pod := w.pod
+		if w.role != "" && len(pods) > 1 {
+			w.name = " (" + advice.Word(w.role) + ")"
+		}
 		w.name = describe(o) + w.name
 		pod.Namespace = cmp.Or(c.nameOf(o).Namespace, metav1.NamespaceDefault)
 		if pod.Spec.HostNetwork {
@@ -138,14 +148,20 @@ func findPods(content map[string]any) (pods []*workload) {
 		creator = single
 		return pods[len(pods)-1]
 	}
-	walk(content, func(m map[string]any) bool {
+	var job []*workload
+	walkBelow(nil, content, func(steps []step, m map[string]any) bool {
 		_, isAnnotations := m[multus.NetworksAnnotation].(string)
 		if m["kind"] == "Pod" || len(listAt(m, "spec", "template", "spec", "containers")) > 0 {
 			creator = readController(m)
 		}
 		switch {
 		case len(listAt(m, "spec", "containers")) > 0, m["kind"] == "Pod" && m["metadata"] != nil:
-			add(textsAt(m, "metadata", "annotations"), m["spec"])
+			w := add(textsAt(m, "metadata", "annotations"), m["spec"])
+			w.replicas = podsAt(steps)
+			w.role = roleAt(steps)
+			if !isNested(steps) {
+				job = append(job, w)
+			}
 		case isAnnotations:
 			add(textsAt(m), otherSysctls()).doubts = []string{
 				"only its annotation and sysctls were checked; to have the rest checked, include the rendered pod",
@@ -183,6 +199,9 @@ func findPods(content map[string]any) (pods []*workload) {
 		}
 		return false
 	})
+	for _, w := range job {
+		w.job = job
+	}
 	return pods
 }
 
