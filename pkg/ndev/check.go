@@ -54,6 +54,11 @@ The exit status is 0 if no test has failed, and at least one of each kind has pa
 			c.wiring.Driver = *driver
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
+			if cmd.Flags().Changed("timeout") {
+				var cancel context.CancelFunc
+				ctx, cancel = untilTimeout(ctx, c.wiring.Timeout)
+				defer cancel()
+			}
 			report, err := c.run(ctx, config)
 			if report == nil {
 				return safe(err)
@@ -77,6 +82,7 @@ The exit status is 0 if no test has failed, and at least one of each kind has pa
 	flags.StringVar(&c.reportPath, "report", "", "Write a page in Markdown that has no name or address of the cluster")
 	addAgentNamespaceFlag(cmd, &c.agents)
 	addWiringFlags(cmd, &c.wiring)
+	flags.Lookup("timeout").Usage = "The time limit of all tests, without their clean-up; the default applies to each network"
 	return cmd
 }
 

@@ -33,7 +33,7 @@ func Command(streams genericiooptions.IOStreams) *cobra.Command {
 }
 
 func command(streams genericiooptions.IOStreams, print *printing) *cobra.Command {
-	config := genericclioptions.NewConfigFlags(true)
+	config := genericclioptions.NewConfigFlags(true).WithWrapConfigFn(withRequestTimeout)
 	var options inventory.Options
 	root := &cobra.Command{
 		Use:   "kubectl-ndev",

@@ -100,7 +100,7 @@ Waits for the nodes, and prints what to add to a pod. If the network works on no
 		`Only print the network: "client" needs no cluster, and "server" also checks it there`)
 	flags.Lookup("dry-run").NoOptDefVal = "client"
 	flags.BoolVar(&c.wait, "wait", true, "Wait for the nodes")
-	flags.DurationVar(&c.timeout, "timeout", 3*time.Minute, "How long to wait for the nodes")
+	flags.DurationVar(&c.timeout, "timeout", 3*time.Minute, "The time limit of the command, with its wait for the nodes")
 	refuseRepeats(flags)
 	return cmd
 }
@@ -153,6 +153,8 @@ func (c *creation) run(cmd *cobra.Command, progress io.Writer) (*unstructured.Un
 	}
 	ctx, stop := untilSignal(cmd.Context())
 	defer stop()
+	ctx, cancel := untilTimeout(ctx, c.timeout)
+	defer cancel()
 	object, err := cluster.Create(ctx, c.Request, options)
 	return object, safe(err)
 }

@@ -4,6 +4,7 @@
 package ndev
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -48,16 +49,24 @@ the API. The exit status is 0 if all is well, 2 if something is wrong, and 1 if 
 				return !s.Has(status.Error) && !(s.Has(status.Mistake) && (strict || s.Namespace != "")) &&
 					!(s.Has(status.Pending) && wait)
 			}
-			readOnce := func() (*status.Status, error) { return status.Read(cmd.Context(), read, scope, print.now()) }
+			ctx, cancel := untilTimeout(cmd.Context(), timeout)
+			defer cancel()
 			start := time.Now()
-			s, err := readOnce()
+			s, err := status.Read(ctx, read, scope, print.now())
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
 			// The pause grows with the time of one reading, so that waiting puts little load on a large cluster.
 			pause := 2*time.Second + 2*time.Since(start)
 			for wait && (err != nil || !isWell(s)) && time.Since(start) < timeout {
-				if !concurrency.Sleep(cmd.Context(), min(pause, timeout-time.Since(start))) {
+				if !concurrency.Sleep(ctx, min(pause, timeout-time.Since(start))) {
 					break
 				}
-				s, err = readOnce()
+				next, nextErr := status.Read(ctx, read, scope, print.now())
+				if ctx.Err() != nil { // The last complete reading says what the command has waited for.
+					break
+				}
+				s, err = next, nextErr
 			}
 			if err != nil {
 				return safe(err)
@@ -74,7 +83,7 @@ the API. The exit status is 0 if all is well, 2 if something is wrong, and 1 if 
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&wait, "wait", false, "Wait until all is well, and nothing is pending")
-	flags.DurationVar(&timeout, "timeout", 5*time.Minute, "How long --wait waits")
+	flags.DurationVar(&timeout, "timeout", 5*time.Minute, "The time limit of the command, with --wait")
 	flags.BoolVar(&strict, "strict", false, "Across the cluster, also fail for a tenant's own mistake")
 	addAllNamespacesFlag(cmd)
 	return cmd

@@ -121,7 +121,7 @@ func (c *checker) runSteps(ctx context.Context, steps []step) error {
 	return refusal
 }
 
-const interrupted = "the command was interrupted"
+const interrupted = "the command was interrupted, or has reached its --timeout"
 
 // couldNotTest completes the result of a test that has given no report.
 func (r *Result) couldNotTest(ctx context.Context, err error) {

@@ -124,7 +124,7 @@ func (c *Cluster) Create(ctx context.Context, r Request, o Options) (*unstructur
 	if o.Wait > 0 && p.wish != nil {
 		err = c.wait(ctx, p, o.Wait)
 	}
-	if err != nil && ctx.Err() != nil {
+	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
 		err = errors.New("the command was interrupted")
 	}
 	if err != nil && existing == nil {

@@ -6,6 +6,7 @@ package provision
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -59,14 +60,19 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 	start := time.Now()
 	results := map[string]result{}
 	shown := map[string]result{}
+	var whole result
 	for confirmed := false; ; {
-		whole, err := c.poll(ctx, p, results)
-		if err != nil {
+		next, err := c.poll(ctx, p, results)
+		// At the command's deadline, the last complete poll decides.
+		isLate := errors.Is(ctx.Err(), context.DeadlineExceeded)
+		if err == nil {
+			whole = next
+		} else if !isLate || whole == (result{}) {
 			return err
 		}
-		waited := time.Since(start)
+		isLate = isLate || time.Since(start) >= timeout
 		c.reportNodes(results, shown, failed)
-		if waited >= min(quietTime, timeout) {
+		if isLate || time.Since(start) >= quietTime {
 			c.reportNodes(results, shown, waiting)
 		}
 		nodes := map[phase][]string{}
@@ -78,10 +84,8 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 			return fmt.Errorf("no node can provide the network %s: see each node's cause above", p.Name)
 		case whole.phase == failed:
 			return fmt.Errorf("the network %s is not ready: %s", p.Name, whole.message)
-		case (len(nodes[waiting]) > 0 || whole.phase == waiting) && waited < timeout:
-			if !concurrency.Sleep(ctx, pollInterval(len(results))) {
-				return context.Cause(ctx)
-			}
+		case (len(nodes[waiting]) > 0 || whole.phase == waiting) && !isLate:
+			concurrency.Sleep(ctx, pollInterval(len(results))) // The next poll notices the end of the context.
 			continue
 		case whole.phase == waiting:
 			return fmt.Errorf("after %s, %s", timeout, whole.message)
@@ -90,7 +94,6 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 		}
 		if !confirmed && p.hasNewHardware && concurrency.Sleep(ctx, healthDelay) {
 			confirmed = true
-			clear(results)
 			continue
 		}
 		c.reportNodes(results, shown, ready, unavailable, blocked)
