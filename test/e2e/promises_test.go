@@ -179,13 +179,13 @@ func (s *promiseSite) run() {
 	s.checkUndisturbed(promises.RestartKeepsTraffic, connection, func() { s.checkRestarts(drops) })
 	s.checkMembers()
 	s.checkUndisturbed(promises.OtherKeepsTraffic, connection, leave)
+	s.checkUndisturbed(promises.LostJournalKeepsTraffic, connection, s.loseJournal)
+	s.checkMembers()
 
 	// The new agent follows changes to a pod that it has not started.
 	s.checkLiveLimit("6M", "")
 	s.checkLiveLimit("", "")
 	s.removePolicy()
-	s.checkUndisturbed(promises.LostJournalKeepsTraffic, connection, s.loseJournal)
-	s.checkMembers()
 
 	connection.close()
 	s.stopMember(s.app)
