@@ -1001,6 +1001,69 @@ spec:
                 maxItems: 32
                 type: array
                 x-kubernetes-list-type: set
+              interfaces:
+                description: |-
+                  interfaces lists the first 64 of the node's interfaces that a network could name. VFs and the links of pods are
+                  left out. kubectl ndev diff judges a network's device by them.
+                items:
+                  description: HostInterface describes an interface of the node, whether
+                    or not the driver uses it.
+                  properties:
+                    hasAddress:
+                      description: hasAddress is true if the node has an address on
+                        it that is not link-local.
+                      type: boolean
+                    isPort:
+                      description: isPort is true if it belongs to a bridge, a bond
+                        or a VRF.
+                      type: boolean
+                    maxMTU:
+                      description: maxMTU is the highest MTU of a PF.
+                      format: int32
+                      type: integer
+                    maxVFs:
+                      description: maxVFs is the number of VFs that it supports.
+                      format: int32
+                      type: integer
+                    mtu:
+                      description: mtu is its present MTU.
+                      format: int32
+                      type: integer
+                    name:
+                      description: name is the kernel's name.
+                      maxLength: 15
+                      type: string
+                    noCarrier:
+                      description: noCarrier is true if it is down or has no carrier.
+                      type: boolean
+                    otherNames:
+                      description: otherNames are its alternative names and its alias,
+                        and default if it alone has the default route.
+                      items:
+                        maxLength: 127
+                        type: string
+                      maxItems: 8
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    type:
+                      description: type is the link type, such as bond or bridge.
+                        It is unset for an Ethernet card.
+                      maxLength: 32
+                      type: string
+                    vfs:
+                      description: vfs is the present number of its VFs.
+                      format: int32
+                      type: integer
+                    vlanFiltering:
+                      description: vlanFiltering is true for a bridge that separates
+                        VLANs.
+                      type: boolean
+                  required:
+                  - name
+                  type: object
+                maxItems: 64
+                type: array
+                x-kubernetes-list-type: atomic
               managers:
                 description: managers counts the devices of each enabled device manager.
                 items:
@@ -1031,6 +1094,10 @@ spec:
                 x-kubernetes-list-map-keys:
                 - manager
                 x-kubernetes-list-type: map
+              moreInterfaces:
+                description: moreInterfaces is true if interfaces lacks some interfaces
+                  or names.
+                type: boolean
               observedGeneration:
                 description: observedGeneration is the generation that the agent applied
                   and that this status describes.

@@ -29,6 +29,9 @@ const MaxPoolPFs = 64
 // MaxPFs limits the length of status.pfs.
 const MaxPFs = 128
 
+// MaxHostInterfaces limits the length of status.interfaces, and MaxOtherNames that of an interface's otherNames.
+const MaxHostInterfaces, MaxOtherNames = 64, 8
+
 // MaxReasonLength limits the length of a skipped device's reason and of a pool's or PF's message, in characters.
 const MaxReasonLength = 1024
 
@@ -122,6 +125,19 @@ type CiliumNetworkDriverNodeConfigStatus struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=128
 	PFs []PFStatus `json:"pfs,omitempty"`
+
+	// interfaces lists the first 64 of the node's interfaces that a network could name. VFs and the links of pods are
+	// left out. kubectl ndev diff judges a network's device by them.
+	//
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	Interfaces []HostInterface `json:"interfaces,omitempty"`
+
+	// moreInterfaces is true if interfaces lacks some interfaces or names.
+	//
+	// +optional
+	MoreInterfaces bool `json:"moreInterfaces,omitempty"`
 
 	// rdmaMode is the RDMA network namespace mode; see rdma-system(8). It is unset if the kernel has no RDMA.
 	//
@@ -272,6 +288,69 @@ type NICStatus struct {
 	//
 	// +optional
 	Fault string `json:"fault,omitempty"`
+}
+
+// HostInterface describes an interface of the node, whether or not the driver uses it.
+type HostInterface struct {
+	// name is the kernel's name.
+	//
+	// +required
+	// +kubebuilder:validation:MaxLength=15
+	Name string `json:"name"`
+
+	// otherNames are its alternative names and its alias, and default if it alone has the default route.
+	//
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=8
+	// +kubebuilder:validation:items:MaxLength=127
+	OtherNames []string `json:"otherNames,omitempty"`
+
+	// type is the link type, such as bond or bridge. It is unset for an Ethernet card.
+	//
+	// +optional
+	// +kubebuilder:validation:MaxLength=32
+	Type string `json:"type,omitempty"`
+
+	// mtu is its present MTU.
+	//
+	// +optional
+	MTU int32 `json:"mtu,omitempty"`
+
+	// maxMTU is the highest MTU of a PF.
+	//
+	// +optional
+	MaxMTU int32 `json:"maxMTU,omitempty"`
+
+	// vfs is the present number of its VFs.
+	//
+	// +optional
+	VFs int32 `json:"vfs,omitempty"`
+
+	// maxVFs is the number of VFs that it supports.
+	//
+	// +optional
+	MaxVFs int32 `json:"maxVFs,omitempty"`
+
+	// noCarrier is true if it is down or has no carrier.
+	//
+	// +optional
+	NoCarrier bool `json:"noCarrier,omitempty"`
+
+	// isPort is true if it belongs to a bridge, a bond or a VRF.
+	//
+	// +optional
+	IsPort bool `json:"isPort,omitempty"`
+
+	// hasAddress is true if the node has an address on it that is not link-local.
+	//
+	// +optional
+	HasAddress bool `json:"hasAddress,omitempty"`
+
+	// vlanFiltering is true for a bridge that separates VLANs.
+	//
+	// +optional
+	VLANFiltering bool `json:"vlanFiltering,omitempty"`
 }
 
 // PFStatus reports on one configured physical function, or on an entry of the configuration that matches none.

@@ -4,50 +4,27 @@
 package nic
 
 import (
-	"errors"
-	"fmt"
 	"regexp"
 	"strings"
-	"unicode"
-	"unicode/utf8"
+
+	"github.com/cilium/networkdriver/pkg/ifname"
 )
 
 const (
 	// MaxNameLen is the longest interface name in bytes (IFNAMSIZ without the terminating zero).
-	MaxNameLen = 15
+	MaxNameLen = ifname.MaxLen
 	// MaxAltNameLen is the longest alternative name in bytes (ALTIFNAMSIZ without the terminating zero).
-	MaxAltNameLen = 127
+	MaxAltNameLen = ifname.MaxAltLen
 	// MaxAliasLen is the longest alias in bytes (IFALIASZ without the terminating zero).
 	MaxAliasLen = 255
 )
 
 // ValidateName checks an interface name against the kernel's rules (dev_valid_name in net/core/dev.c). It also rejects
 // unprintable characters, and %, which the kernel treats as a pattern.
-func ValidateName(name string) error { return validateName(name, MaxNameLen) }
+func ValidateName(name string) error { return ifname.Validate(name) }
 
 // ValidateAltName checks an alternative name, which may be longer than an interface name and may contain %.
-func ValidateAltName(name string) error { return validateName(name, MaxAltNameLen) }
-
-func validateName(name string, maxLen int) error {
-	switch {
-	case name == "":
-		return errors.New("must not be empty")
-	case len(name) > maxLen:
-		return fmt.Errorf("%.64q is %d bytes long, at most %d are allowed", name, len(name), maxLen)
-	case name == "." || name == "..":
-		return fmt.Errorf("%q is not an interface name", name)
-	case !utf8.ValidString(name):
-		return fmt.Errorf("%q is not valid UTF-8", name)
-	}
-	for _, r := range name {
-		// Decoding JSON replaces invalid UTF-8 with RuneError.
-		if r == '/' || r == ':' || r == '%' && maxLen == MaxNameLen ||
-			r == utf8.RuneError || unicode.IsSpace(r) || !unicode.IsPrint(r) {
-			return fmt.Errorf("%q contains %q, which an interface name must not", name, r)
-		}
-	}
-	return nil
-}
+func ValidateAltName(name string) error { return ifname.ValidateAlt(name) }
 
 // pciAddrFormat matches a PCI address in the kernel's format. A domain has more than four digits only above 0xffff.
 var pciAddrFormat = regexp.MustCompile(`^[0-9a-f]{4,8}:[0-9a-f]{2}:[01][0-9a-f]\.[0-7]$`)

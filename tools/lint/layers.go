@@ -15,8 +15,8 @@ import (
 const module = "github.com/cilium/networkdriver/"
 
 // base may be imported by every layer but the API.
-const base = `pkg/concurrency pkg/crashpoint pkg/health pkg/httpserver pkg/logging pkg/metrics pkg/policyroute
-	pkg/problem pkg/program pkg/statedir pkg/strictjson pkg/traffic pkg/version `
+const base = `pkg/concurrency pkg/crashpoint pkg/health pkg/httpserver pkg/ifname pkg/logging pkg/metrics
+	pkg/policyroute pkg/problem pkg/program pkg/statedir pkg/strictjson pkg/traffic pkg/version `
 
 const (
 	agent    = "pkg/networkdriver"

@@ -32,6 +32,8 @@ type newerField struct {
 // object's next write, so the changelog must name the field under "Upgrading".
 var newerFields = []newerField{
 	{v2alpha1.NetworkKind, "status.hasServed", omit},
+	{v2alpha1.NodeConfigKind, "status.interfaces", omit},
+	{v2alpha1.NodeConfigKind, "status.moreInterfaces", omit},
 }
 
 // absentField is a newer field that the cluster's CRD lacks.

@@ -83,3 +83,11 @@ func validIPs(ips []string) []string {
 	}
 	return valid
 }
+
+// AllIPs returns the interface's addresses, including the learned ones. The attachment may be nil.
+func (a *Attachment) AllIPs() (ips []string, isKnown bool) {
+	if a == nil {
+		return nil, false
+	}
+	return slices.Concat(a.IPs, a.Learned), true
+}

@@ -9,10 +9,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// DeviceManagerType names a device manager. It is published as the deviceManager attribute and is what a pool
-// filter's deviceManagers lists.
-type DeviceManagerType string
-
 const (
 	// DeviceManagerTypeSRIOV manages SR-IOV virtual functions.
 	DeviceManagerTypeSRIOV DeviceManagerType = "sr-iov"
@@ -27,8 +23,6 @@ const (
 	// DeviceManagerTypeIPoIB manages the child interfaces of InfiniBand ports.
 	DeviceManagerTypeIPoIB DeviceManagerType = "ipoib"
 )
-
-func (t DeviceManagerType) String() string { return string(t) }
 
 // DeviceManager discovers one kind of device and decodes prepared devices from their records.
 type DeviceManager interface {

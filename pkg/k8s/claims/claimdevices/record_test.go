@@ -21,7 +21,7 @@ func readText(text string) Record {
 
 // ReadRecord would hide a field whose type differs from the agent's.
 func TestRecordFitsEveryVersion(t *testing.T) {
-	files, err := filepath.Glob("../../../networkdriver/types/testdata/records*.jsonl")
+	files, err := filepath.Glob("../claimconfig/testdata/records*.jsonl")
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
 	for _, file := range files {

@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package types
+package claimconfig
 
 import (
 	"errors"
 	"net/netip"
 	"slices"
 )
-
-// ErrUnusableRenewal means that a server has renewed a lease with values that a new pod would refuse.
-var ErrUnusableRenewal = errors.New("the renewal is unusable")
 
 func checkLease(l *Lease) error {
 	if l != nil && (!l.Address.IsValid() || !l.Address.Addr().Is4() || !l.Server.Is4()) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package types
+package claimconfig
 
 // Bandwidth returns the limit of the device's network, which is zero if there is none.
 func (c DeviceConfig) Bandwidth() Bandwidth {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package types
+package claimconfig
 
 import (
 	"errors"
@@ -13,7 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
-	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/ifname"
 )
 
 // Check refuses a stored configuration that no device can have been prepared with. The error starts with the field's
@@ -109,7 +109,7 @@ func validateDriver(name string) error {
 	return nil
 }
 
-// ValidatePodIfName checks an interface name for use in a pod. In addition to [nic.ValidateName], it refuses lo and
+// ValidatePodIfName checks an interface name for use in a pod. In addition to [ifname.Validate], it refuses lo and
 // eth0, which every pod on the pod network has. It also refuses the names "all" and "default", for which the kernel
 // creates no sysctls (sysctl_dev_name_is_allowed).
 func ValidatePodIfName(name string) error {
@@ -119,7 +119,7 @@ func ValidatePodIfName(name string) error {
 	case "all", "default":
 		return fmt.Errorf("%q is reserved: it means every interface in the kernel's settings (/proc/sys/net/ipv4/conf)", name)
 	}
-	return nic.ValidateName(name)
+	return ifname.Validate(name)
 }
 
 // checkKeepAddresses refuses the parameters that conflict with keepAddresses.

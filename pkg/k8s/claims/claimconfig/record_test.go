@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package types
+package claimconfig
 
 import (
 	"encoding/json"
@@ -13,7 +13,7 @@ import (
 func validRecord() Record {
 	vlan := 1001
 	return Record{
-		Version: RecordVersion, Manager: DeviceManagerTypeSRIOV, PodUID: "pod", BootID: "boot",
+		Version: RecordVersion, Manager: "sr-iov", PodUID: "pod", BootID: "boot",
 		Config: DeviceConfig{PodIfName: "sriov0", Vlan: &vlan}, Device: json.RawMessage(`{"addr":"0000:03:00.1"}`),
 	}
 }

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package types
+package claimconfig
 
 import (
 	"crypto/sha256"
 	"net/netip"
-	"slices"
 )
 
 // InterfaceIDOf returns the [SLAAC.InterfaceID] that follows from a seed.
@@ -37,17 +36,27 @@ func (c DeviceConfig) WithSLAAC(change func(*SLAAC)) DeviceConfig {
 	return c
 }
 
-// AdvertisedIn returns the addresses that routers have given the interface, including deprecated ones. If a is nil,
-// they are those that the interface had last.
-func (c DeviceConfig) AdvertisedIn(a *Attachment) (addresses []netip.Prefix) {
-	switch s := c.SLAAC(); {
-	case s != nil && a != nil:
-		for _, text := range slices.Concat(a.IPs, a.Learned) {
+// AddressSource has the present addresses of an interface.
+type AddressSource interface {
+	// AllIPs returns false while the interface is not in its pod.
+	AllIPs() (ips []string, isKnown bool)
+}
+
+// AdvertisedIn returns the addresses that routers have given the interface, including deprecated ones. If the source
+// knows none, they are those that the interface had last.
+func (c DeviceConfig) AdvertisedIn(source AddressSource) (addresses []netip.Prefix) {
+	s := c.SLAAC()
+	if s == nil {
+		return nil
+	}
+	switch ips, isKnown := source.AllIPs(); {
+	case isKnown:
+		for _, text := range ips {
 			if prefix, _ := netip.ParsePrefix(text); s.Gives(prefix) {
 				addresses = append(addresses, prefix)
 			}
 		}
-	case s != nil && s.Advertised != nil:
+	case s.Advertised != nil:
 		for _, address := range s.Advertised.Addresses {
 			addresses = append(addresses, address.Prefix)
 		}

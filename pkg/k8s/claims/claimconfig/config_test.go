@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package types
+package claimconfig
 
 import (
 	"encoding/json"
@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/ifname"
 )
 
 func TestParseDeviceConfig(t *testing.T) {
@@ -196,7 +196,7 @@ func FuzzParseDeviceConfig(f *testing.F) {
 		require.True(t, json.Valid(raw))
 		if cfg.PodIfName != "" {
 			require.NoError(t, ValidatePodIfName(cfg.PodIfName))
-			require.LessOrEqual(t, len(cfg.PodIfName), nic.MaxNameLen)
+			require.LessOrEqual(t, len(cfg.PodIfName), ifname.MaxLen)
 			require.False(t, strings.ContainsAny(cfg.PodIfName, "/ \t\n\x00%:"))
 		}
 		require.True(t, cfg.VLAN() >= 0 && cfg.VLAN() <= MaxVLAN)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package types
+package claimconfig
 
 // VirtualMachine returns the owner of the device's addresses, or nil if they belong to the pod.
 func (c DeviceConfig) VirtualMachine() *VirtualMachine {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package types
+package claimconfig
 
 import (
 	"cmp"
@@ -16,6 +16,12 @@ import (
 // RecordVersion is the version that the agent writes. It reads all versions from 1 alike. A reader refuses unknown
 // fields in the configuration, so a new field needs no new version.
 const RecordVersion = 13
+
+// DeviceManagerType names a device manager. It is published as the deviceManager attribute and is what a pool
+// filter's deviceManagers lists.
+type DeviceManagerType string
+
+func (t DeviceManagerType) String() string { return string(t) }
 
 // Record is the persistent state of one prepared device, stored in status.devices[].data of its ResourceClaim. It
 // survives a reboot of the node and the loss of the journal. Anyone who can write the claim's status can forge it, so
