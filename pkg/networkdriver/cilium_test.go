@@ -113,10 +113,11 @@ func TestOutdatedCRDs(t *testing.T) {
 }
 
 func TestServerOutsideClusterCIDRs(t *testing.T) {
-	configs := &nodeConfigs{first: nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{})}
+	configs := &outage{nodeConfigs: nodeConfigs{first: nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{})}}
 	a := startAgent(t, configs, node(), &discoveryv1.EndpointSlice{
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: "kubernetes"},
 		Endpoints:  []discoveryv1.Endpoint{{Addresses: []string{"10.0.0.1"}}, {Addresses: []string{"192.0.2.1"}}},
 	})
 	a.waitForEvent(t, "OutsideClusterCIDRs", "add 192.0.2.1/32 to")
+	require.Eventually(t, func() bool { return configs.has("OutsideClusterCIDRs") }, time.Minute, 10*time.Millisecond)
 }

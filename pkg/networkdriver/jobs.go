@@ -13,6 +13,7 @@ import (
 	"github.com/cilium/hive/job"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
@@ -48,7 +49,10 @@ func (a *agent) jobs() []job.Job {
 				return nil
 			}
 			cidrs, _ := a.Config.clusterIPSet() // Config.complete has checked the flag
-			nodestatus.CheckClusterCIDRs(ctx, a.Logger, a.Clientset, a.Events, cidrs)
+			if message := nodestatus.CheckClusterCIDRs(ctx, a.Logger, a.Clientset, cidrs); message != "" {
+				a.OutsideClusterCIDRs.Set(message)
+				a.Events.WarnNode(serving.ReasonOutsideClusterCIDRs, message)
+			}
 			return nil
 		}),
 		a.once("foreign-mounts", phase.Launched, func(ctx context.Context) error {

@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podhealth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/drops"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/policy"
 )
@@ -34,6 +35,7 @@ type metrics struct {
 	health *devicehealth.Metrics
 	node   *nodestatus.Metrics
 	drops  *prometheus.CounterVec
+	pods   podhealth.Collector
 	// vlanDrops has the drops of the parents' filters.
 	vlanDrops footprint.VLANDrops
 	// silent lists the PFs that report no VF counters.
@@ -61,7 +63,7 @@ func registerMetrics(p Params) (*metrics, error) {
 		RDMA: counters.ReadRDMA,
 		Open: func() (counters.Kernel, error) { return counters.OpenHost(p.Logger) },
 	}
-	traffic := []prometheus.Collector{m.drops, &m.vlanDrops, counters.NewTotals(reading)}
+	traffic := []prometheus.Collector{m.drops, &m.pods, &m.vlanDrops, counters.NewTotals(reading)}
 	if p.Config.NetworkDriverNamesInMetrics {
 		m.traffic = counters.New(reading)
 		traffic = append(traffic, m.traffic, &policy.Drops{DB: p.DB, Allocations: p.Allocations})

@@ -41,6 +41,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 	"github.com/cilium/networkdriver/pkg/networkdriver/numa"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podhealth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/antispoof"
@@ -124,10 +125,6 @@ func (a *agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fro
 	s.Consumers.OnPodChange(s.changes.Add)
 	s.Reservations = &pools.Reservations{IsListed: s.Consumers.Lists}
 	s.clocks = ptp.New(s.log, a.Config.GateHookPath != "", a.Config.RenewInterfaces != renewNever)
-	s.numa = &numa.Checker{
-		Sysfs: a.Config.SysfsPath, Events: a.Events,
-		DevicesOf: func(pod kubetypes.UID) []numa.Device { return s.NUMADevices(spec.DriverName, pod) },
-	}
 	s.buildContainerFiles()
 	addresses := s.buildAddresses()
 	s.buildRules()
@@ -320,6 +317,10 @@ func (s *session) buildAllocation(managers []device.Manager, addresses addressin
 	})
 	annotations := s.Consumers.WatchAnnotations()
 	exec := s.buildExecutor(managers, addresses, annotations.Read)
+	s.numa = &numa.Checker{
+		Sysfs: a.Config.SysfsPath, Remark: exec.Remark,
+		DevicesOf: func(pod kubetypes.UID) []numa.Device { return s.NUMADevices(driver, pod) },
+	}
 	s.hooks = nri.New(nri.Params{
 		Logger: s.log, Events: a.Events, Devices: exec, PreparedPods: exec.PreparedPods,
 		AdmitBySpec: s.Consumers.CheckContainer, Created: s.numa.Note, MergedVariables: s.Gate.MergedVariables,
@@ -366,6 +367,10 @@ func (s *session) buildPlugins(managers []device.Manager) {
 		Events: a.Events, Metrics: a.metrics.health, ExamineShare: subinterface.CiliumVLANFilter(),
 		FailedMembers: s.manager.SetFailedMembers,
 	})
+	a.metrics.pods.Follow(podhealth.Sources{
+		DB: a.DB, Allocations: a.Allocations, Faults: a.Faults, Causes: s.writer.Causes,
+		SilentGateway: s.drops.SilentGateway, Administers: s.Consumers.Administers,
+	})
 	s.NRI = nri.NewPlugin(a.Config.NRISocketPath, a.Config.NRIPluginIndex, s.hooks, &s.hookBlocks, a.metrics.nri, a.Logger)
 	s.Kubelet = dra.New(dra.Params{
 		Logger: s.log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Faults: a.Faults, Pools: a.Pools,
@@ -388,7 +393,7 @@ func (s *session) buildFootprint(managers []device.Manager) {
 	a.metrics.vlanDrops.Follow(managers)
 	s.footprint = footprint.New(footprint.Params{
 		Logger: s.log, DB: a.DB, Allocations: a.Allocations, Complete: a.Phases.Reached(phase.Compared),
-		Events: a.Events, Sysctls: a.Config.NetSysctlPath, Managers: managers,
+		Remarks: s.manager.Executor, Sysctls: a.Config.NetSysctlPath, Managers: managers,
 		XDP: s.xdp, FilteredPods: s.spoofing.FilteredPods, GapsChanged: s.manager.RulesChanged,
 	})
 }

@@ -204,7 +204,7 @@ func (s *session) scanForDrift(ctx context.Context, _ cell.Health) error {
 		rows, _ := s.manager.Executor.Rows()
 		s.enforcer.Scan(rows)
 		s.Consumers.Review(s.hooks.Running())
-		s.numa.Review()
+		s.numa.Review(ctx)
 	})
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
@@ -65,6 +66,37 @@ func TestAlerts(t *testing.T) {
 	e.mustShell(`kubectl -n kube-system scale deployment cilium-network-driver-operator --replicas=0
 kubectl -n kube-system wait pod --for=delete --timeout=2m -l app.kubernetes.io/component=operator`)
 	m.expect("the operator is stopped too", noAgents, alert{name: "NoLeader"})
+}
+
+// TestDeadRouter lets the second node be the router of a pod that keeps sending to it.
+func TestDeadRouter(t *testing.T) {
+	const router = "10.88.0.149"
+	e := chartOnNamespaces(t, 2)
+	e.mustShell("kubectl ndev create lan --subnet 10.88.0.0/24 --range 10.88.0.150-10.88.0.159 --gateway " + router)
+	e.startLANPod("app", "lan", "", "")
+	setRouter := func(verb string) { e.onNode(e.nodes[1], "ip address "+verb+" "+router+"/32 dev mgmt0") }
+	setRouter("add")
+	e.waitRunning("app")
+	e.waitReachable("app", router)
+	m := e.startMonitor()
+	const silent = `unhealthy_pods\{cause="GatewaySilent",tenant_can_cause="false"\} 1`
+	m.expect("the router answers")
+
+	setRouter("delete")
+	// The kernel must give the neighbor up, and the agent must then see that in two scans.
+	require.Eventually(e, func() bool {
+		e.inPod("app", "ping -c 1 -W 2 "+router)
+		m.scrape()
+		return regexp.MustCompile(silent).MatchString(m.exported)
+	}, 6*time.Minute, 5*time.Second)
+	m.expect("the router is dead", alert{name: "PodsCutOff"})
+	e.waitForOutput("kubectl ndev status || true", "GatewaySilent")
+
+	setRouter("add")
+	e.waitReachable("app", router)
+	m.expect("the router is back")
+	require.NotRegexp(e, silent, m.exported)
+	e.waitForOutput("kubectl ndev status || true", "All is well")
 }
 
 type alert struct{ name, node, network string }

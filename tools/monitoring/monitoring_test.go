@@ -77,7 +77,9 @@ func (d *described) Register(c prometheus.Collector) error {
 }
 
 // metrics returns the metrics of agent and operator, as their cells register them, with the labels of each.
-func metrics(t *testing.T) map[string][]string {
+func metrics(t *testing.T) map[string][]string { return metricsWith(t, true) }
+
+func metricsWith(t *testing.T, namesInMetrics bool) map[string][]string {
 	t.Helper()
 	all := map[string][]string{}
 	for _, cells := range [][]cell.Cell{{networkdriver.Cell}, {config.Cell(config.DefaultConfig()), networks.Cell}} {
@@ -95,7 +97,7 @@ func metrics(t *testing.T) map[string][]string {
 			`"contexts":[{"name":"c","context":{"cluster":"c"}}],"current-context":"c"}`), 0o600))
 		h.Viper().Set("k8s-kubeconfig-path", kubeconfig)
 		h.Viper().Set("enable-network-driver", true)
-		h.Viper().Set("network-driver-names-in-metrics", true)
+		h.Viper().Set("network-driver-names-in-metrics", namesInMetrics)
 		require.NoError(t, h.Populate(slog.New(slog.DiscardHandler)))
 	}
 	require.Greater(t, len(all), 30)
@@ -105,15 +107,48 @@ func metrics(t *testing.T) map[string][]string {
 // query is a PromQL query from the dashboard or an alert.
 type query struct{ where, expr string }
 
+// panel is a panel of the dashboard, or a collapsed row with its panels.
+type panel struct {
+	Title   string
+	Targets []struct{ Expr string }
+	Panels  []panel
+}
+
+func (p panel) queries(t *testing.T) (queries []query) {
+	variables := strings.NewReplacer("$__rate_interval", "5m", "$node", ".*", "$namespace", ".*")
+	for _, target := range p.Targets {
+		queries = append(queries, query{"panel " + p.Title, variables.Replace(target.Expr)})
+	}
+	for _, inner := range p.Panels {
+		queries = append(queries, inner.queries(t)...)
+	}
+	require.NotEmpty(t, queries, p.Title)
+	return queries
+}
+
+// TestDashboardWithDefaultValues checks that exactly the panels in rows need the Helm value namesInMetrics.
+func TestDashboardWithDefaultValues(t *testing.T) {
+	raw, err := os.ReadFile(files + "dashboard.json")
+	require.NoError(t, err)
+	var all panel
+	require.NoError(t, json.Unmarshal(raw, &all))
+	there := exposed(metricsWith(t, false))
+	for _, p := range all.Panels {
+		for _, q := range p.queries(t) {
+			for _, s := range selectors(t, q) {
+				_, exists := there[s.Name]
+				require.Equal(t, p.Panels == nil, exists, "%s: %s", q.where, s.Name)
+			}
+		}
+	}
+}
+
 func dashboard(t *testing.T) (queries []query) {
 	t.Helper()
 	raw, err := os.ReadFile(files + "dashboard.json")
 	require.NoError(t, err)
 	var d struct {
-		Panels []struct {
-			Title   string
-			Targets []struct{ Expr string }
-		}
+		Panels     []panel
 		Templating struct {
 			List []struct {
 				Name  string
@@ -122,13 +157,7 @@ func dashboard(t *testing.T) (queries []query) {
 		}
 	}
 	require.NoError(t, json.Unmarshal(raw, &d))
-	variables := strings.NewReplacer("$__rate_interval", "5m", "$node", ".*", "$namespace", ".*")
-	for _, panel := range d.Panels {
-		require.NotEmpty(t, panel.Targets, panel.Title)
-		for _, target := range panel.Targets {
-			queries = append(queries, query{"panel " + panel.Title, variables.Replace(target.Expr)})
-		}
-	}
+	queries = panel{Panels: d.Panels}.queries(t)
 	for _, v := range d.Templating.List {
 		if q, ok := v.Query.(map[string]any); ok { // label_values(METRIC, LABEL)
 			metric, label, ok := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(q["query"].(string), "label_values("), ")"), ", ")
@@ -317,10 +346,21 @@ func TestAlerts(t *testing.T) {
 	counter := func(name string, well, ill float64, pairs ...string) [2][]*series {
 		return [2][]*series{{growing(name, well, pairs...)}, {growing(name, ill, pairs...)}}
 	}
+	pods := func(cause, tenantCanCause string, count float64) *series {
+		return constant("unhealthy_pods", count, "cause", cause, "tenant_can_cause", tenantCanCause)
+	}
 	states := map[string][2][]*series{ // The healthy series, then the unhealthy ones.
-		"NetworkDriverNoAgents":             {{constant("registered", 1)}, nil},
-		"NetworkDriverAgentDown":            {nil, {constant("operator_agent_gone", 1)}},
-		"NetworkDriverNetworkDown":          gauge("operator_network_down", 0, 1, "network", "a"),
+		"NetworkDriverNoAgents":    {{constant("registered", 1)}, nil},
+		"NetworkDriverAgentDown":   {nil, {constant("operator_agent_gone", 1)}},
+		"NetworkDriverNetworkDown": gauge("operator_network_down", 0, 1, "network", "a"),
+		"NetworkDriverPodsCutOff": {
+			{pods("GatewaySilent", "false", 0), pods("GatewaySilent", "true", 500), pods("InterfaceDown", "true", 500),
+				pods("SlowLink", "false", 3)},
+			{pods("GatewaySilent", "false", 1)},
+		},
+		"NetworkDriverPodsUnhealthy":        {{pods("GatewaySilent", "false", 1)}, {pods("InterfaceDown", "true", 1)}},
+		"NetworkDriverJournalUnwritable":    gauge("journal_unwritable", 0, 1),
+		"NetworkDriverPodsWaitForAddresses": counter("claim_operations_total", 0.1, 1, "operation", "prepare", "result", "waiting"),
 		"NetworkDriverDeviceFailed":         gauge("failed_devices", 0, 1),
 		"NetworkDriverDeviceUnhealthy":      gauge("unhealthy_devices", 0, 1, "cause", "CarrierLost"),
 		"NetworkDriverDeviceQuarantined":    gauge("quarantined_devices", 0, 1),

@@ -11,15 +11,13 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
-
-// ReasonNotBridgeable is the reason for a virtual machine's pod whose device cannot carry the guest's frames.
-const ReasonNotBridgeable = "NotBridgeable"
 
 // VirtualMachineOf returns the virtual machine that the pod of a device runs, if any.
 type VirtualMachineOf func(context.Context, *tables.DRAAllocation) (kubevirt.VM, error)
@@ -44,11 +42,12 @@ func (c *Checker) admitVirtualMachine(ctx context.Context, pod resourceapi.Resou
 		return permanentError{problem.Errorf("network %s has slaac, but virtual machine %s makes its own IPv6 addresses",
 			w.config.Network, vm.Name).Fix("use a network without slaac")}
 	}
-	warn := func(reason, message string) {
+	remark := func(reason, message string) {
+		row.Remarks = row.Remarks.With(reason, message)
 		c.Events.WarnClaim(row.ClaimRef(), pod, reason, fmt.Sprintf("request %q: %s", w.request, message))
 	}
 	if devicekind.Of(w.manager).IsSubinterface {
-		warn(ReasonNotBridgeable, kubevirt.NotBridgeable(w.manager.String()))
+		remark(claimdevices.ReasonNotBridgeable, kubevirt.NotBridgeable(w.manager.String()))
 	}
 	// KubeVirt names an interface after the VM's network. The position of its claim changes when another is unplugged.
 	name := w.config.PodIfName
@@ -61,7 +60,7 @@ func (c *Checker) admitVirtualMachine(ctx context.Context, pod resourceapi.Resou
 		case network != nil && network.DHCP != nil: // The source's lease ends, and the server then gives it to others.
 			return errImmovable(w.config, vm)
 		case risk != "":
-			warn(types.ReasonAddressNotKept, risk)
+			remark(claimdevices.ReasonAddressNotKept, risk)
 		}
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
 
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -23,8 +24,9 @@ func (w *warnedReasons) WarnClaim(_ tables.ClaimRef, _ resourceapi.ResourceClaim
 
 func TestGuestOnSubinterfaceIsWarned(t *testing.T) {
 	for manager, want := range map[types.DeviceManagerType]warnedReasons{
-		types.DeviceManagerTypeMacvlan: {ReasonNotBridgeable}, types.DeviceManagerTypeIPvlan: {ReasonNotBridgeable},
-		types.DeviceManagerTypeBridge: nil,
+		types.DeviceManagerTypeMacvlan: {claimdevices.ReasonNotBridgeable},
+		types.DeviceManagerTypeIPvlan:  {claimdevices.ReasonNotBridgeable},
+		types.DeviceManagerTypeBridge:  nil,
 	} {
 		var warned warnedReasons
 		c := partialChecker(Params{Events: &warned, VirtualMachineOf: func(context.Context, *tables.DRAAllocation) (kubevirt.VM, error) {

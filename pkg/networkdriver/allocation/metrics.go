@@ -4,11 +4,13 @@
 package allocation
 
 import (
+	"errors"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -23,7 +25,8 @@ func NewMetrics() *Metrics {
 	return &Metrics{
 		calls: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "cilium", Subsystem: "networkdriver", Name: "claim_operations_total",
-			Help: "Claims prepared and unprepared, by result: success, invalid (the claim or its pod must be changed) or error.",
+			Help: "Claims prepared and unprepared, by result: success, invalid (the claim or its pod must be " +
+				"changed), waiting (for an address) or error.",
 		}, []string{"operation", "result"}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Namespace: "cilium", Subsystem: "networkdriver", Name: "claim_operation_duration_seconds",
@@ -42,6 +45,8 @@ func (m *Metrics) Collectors() []prometheus.Collector {
 func (m *Metrics) done(operation string, start time.Time, err error) {
 	result := "success"
 	switch {
+	case errors.Is(err, ipam.ErrUnavailable):
+		result = "waiting"
 	case err != nil && isRefusal(err):
 		result = "invalid"
 	case err != nil:

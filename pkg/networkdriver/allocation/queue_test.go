@@ -147,7 +147,7 @@ func TestPrepareOnFullNetwork(t *testing.T) {
 		require.ErrorIs(t, err, ipam.ErrUnavailable)
 		require.InDelta(t, 27, time.Since(start).Seconds(), 3)
 		require.Contains(t, f.Host.TakeEvents()[0], "pod-c: WaitsForAddress: reason Failed: network n")
-		require.Equal(t, 1.0, testutil.ToFloat64(f.Metrics.calls.WithLabelValues("prepare", "error")))
+		require.Equal(t, 1.0, testutil.ToFloat64(f.Metrics.calls.WithLabelValues("prepare", "waiting")))
 		require.Empty(t, f.Rows())
 	})
 }

@@ -16,6 +16,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
@@ -168,10 +169,26 @@ func (r *Restorer) notePublished(claim *resourceapi.ResourceClaim, row *tables.D
 		if c := meta.FindStatusCondition(entry.Conditions, claimdevices.ConditionFramesDropped); c != nil {
 			row.FormerDrops = tables.FormerCondition{Reason: c.Reason, Message: c.Message}
 		}
+		noteReported(entry.Conditions, row)
 		// The first update of the policy replaces this.
 		if c := meta.FindStatusCondition(entry.Conditions, netpolicy.ConditionPolicyEnforced); c != nil {
 			row.Policy = tables.PolicyState{Reason: c.Reason, Message: c.Message}
 		}
+	}
+}
+
+// noteReported gives a restored row the faults for which the previous run has sent events.
+func noteReported(conditions []metav1.Condition, row *tables.DRAAllocation) {
+	if c := meta.FindStatusCondition(conditions, claimdevices.ConditionHealthy); c != nil && c.Message != "" {
+		row.FormerHealth = c.Reason
+	}
+	if c := meta.FindStatusCondition(conditions, "Ready"); c != nil && c.Reason == "Failed" {
+		row.FormerError = c.Message
+	}
+	// Only a probe would end the conflict.
+	isProbed := row.Config.Detection() != v2alpha1.DetectionOff && !row.Config.Userspace && !row.Config.AllocateOnly
+	if c := meta.FindStatusCondition(conditions, claimdevices.ConditionUniqueAddresses); c != nil && isProbed {
+		row.Probe.Conflicts = c.Message
 	}
 }
 

@@ -99,3 +99,12 @@ func TestHealthyDeviceSaysWhatItLacksOfItsLease(t *testing.T) {
 	down := deviceHealth{"False", "NoCarrier", ""}
 	require.Equal(t, down, down.withLease(partial))
 }
+
+func TestHealthyDeviceShowsItsWorstRemark(t *testing.T) {
+	healthy := healthOf(nil)
+	remarks := tables.Remarks{"TuningAdjusted": "rounded", "NotReachableFromNode": "no address"}
+	require.Equal(t, healthy, healthy.withRemarks(nil))
+	require.Equal(t, deviceHealth{"True", "NotReachableFromNode", "no address"}, healthy.withRemarks(remarks))
+	down := deviceHealth{"False", "NoCarrier", ""}
+	require.Equal(t, down, down.withRemarks(remarks))
+}

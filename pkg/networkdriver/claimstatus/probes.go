@@ -5,13 +5,12 @@ package claimstatus
 
 import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 const (
-	// conditionUniqueAddresses is present, and false, only while another host has an address of the device. It is
-	// separate from Healthy, because any host on the L2 segment can cause it.
-	conditionUniqueAddresses = "UniqueAddresses"
+	conditionUniqueAddresses = claimdevices.ConditionUniqueAddresses
 	reasonDuplicateAddress   = "DuplicateAddress"
 )
 

@@ -32,12 +32,8 @@ import (
 const (
 	// conditionReady is true while the device's link is in the pod. For a device without a link, it is true once the
 	// device is set up.
-	conditionReady = "Ready"
-	// conditionHealthy is true if the device has no health problem. Its reason is the most severe problem's cause, or
-	// "Healthy".
-	conditionHealthy = "Healthy"
-	// reasonBondDegraded is the reason of a bond member that has failed while another member works.
-	reasonBondDegraded = "BondDegraded"
+	conditionReady   = "Ready"
+	conditionHealthy = claimdevices.ConditionHealthy
 	// reasonAdvertised is the only reason of the condition LearnedAddresses.
 	reasonAdvertised = "RouterAdvertisement"
 	// reasonLeased is the only reason of the condition DNSServers.
@@ -83,7 +79,7 @@ func healthOf(h *tables.DeviceHealth) deviceHealth {
 		return deviceHealth{metav1.ConditionTrue, conditionHealthy, ""}
 	}
 	if h.Redundant {
-		return deviceHealth{metav1.ConditionTrue, reasonBondDegraded, problem.Truncate(h.Message(), maxMessageLen)}
+		return deviceHealth{metav1.ConditionTrue, claimdevices.ReasonBondDegraded, problem.Truncate(h.Message(), maxMessageLen)}
 	}
 	return deviceHealth{metav1.ConditionFalse, h.Causes()[0], problem.Truncate(h.Message(), maxMessageLen)}
 }
@@ -102,16 +98,29 @@ func (h deviceHealth) withLease(lease *types.Lease) deviceHealth {
 	if lease == nil || lease.NotApplied == "" || h.Reason != conditionHealthy {
 		return h
 	}
-	return deviceHealth{metav1.ConditionTrue, types.ReasonLeaseNotApplied, problem.Truncate(lease.NotApplied, maxMessageLen)}
+	return deviceHealth{metav1.ConditionTrue, claimdevices.ReasonLeaseNotApplied, problem.Truncate(lease.NotApplied, maxMessageLen)}
 }
 
 // withOverlap adds that the pod cannot reach a range of the cluster. The device stays healthy, because a new node can
 // cause that at any time, and a Service would then lose all of its endpoints.
 func (h deviceHealth) withOverlap(message string) deviceHealth {
-	if message == "" || h.Reason != conditionHealthy && h.Reason != types.ReasonLeaseNotApplied {
+	if message == "" || h.Reason != conditionHealthy && h.Reason != claimdevices.ReasonLeaseNotApplied {
 		return h
 	}
 	return deviceHealth{metav1.ConditionTrue, claimdevices.ReasonClusterOverlap, message}
+}
+
+// withRemarks gives a device that has nothing else to report the first of its remarks.
+func (h deviceHealth) withRemarks(remarks tables.Remarks) deviceHealth {
+	if h.Reason != conditionHealthy {
+		return h
+	}
+	for _, r := range claimdevices.Remarks() {
+		if message := remarks[r.Reason]; message != "" {
+			return deviceHealth{metav1.ConditionTrue, r.Reason, problem.Truncate(message, maxMessageLen)}
+		}
+	}
+	return h
 }
 
 // withLoss adds what the interface has lost in its pod. A condition of the device that stops all traffic comes first.

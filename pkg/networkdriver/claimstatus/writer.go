@@ -353,16 +353,40 @@ func (w *Writer) statusesOf(rows []*tables.DRAAllocation) ([]deviceStatus, error
 	for i := range statuses {
 		s := &statuses[i]
 		row := byName[types.ShareName(s.Device, s.Share)]
-		health := tables.HealthOf(w.DB.ReadTxn(), w.Faults, row)
-		s.Health = healthOf(health).withNote(w.MissedEviction(row, health)).withLoss(row.Attachment).
-			withLease(row.Config.Lease()).withRules(row, rows)
-		s.Health = s.Health.withOverlap(w.Overlap(row))
+		s.Health = w.presentHealth(row, rows)
 		s.Drops = w.dropsOf(row, rows)
-		if describe := w.duplicates.Load(); describe != nil {
-			s.Conflicts = cmp.Or(problem.Truncate((*describe)(row), maxMessageLen), s.Conflicts)
-		}
+		s.Conflicts = cmp.Or(w.allocatedTwice(row), s.Conflicts)
 	}
 	return statuses, nil
+}
+
+// presentHealth returns the content of the condition Healthy. rows are those of the device's claim.
+func (w *Writer) presentHealth(row *tables.DRAAllocation, rows []*tables.DRAAllocation) deviceHealth {
+	faults := tables.HealthOf(w.DB.ReadTxn(), w.Faults, row)
+	health := healthOf(faults).withNote(w.MissedEviction(row, faults)).withLoss(row.Attachment)
+	health = health.withLease(row.Config.Lease()).withRules(row, rows)
+	return health.withOverlap(w.Overlap(row)).withRemarks(row.Remarks)
+}
+
+// allocatedTwice describes the device's addresses that IPAM has also given to another device, or returns "".
+func (w *Writer) allocatedTwice(row *tables.DRAAllocation) string {
+	describe := w.duplicates.Load()
+	if describe == nil {
+		return ""
+	}
+	return problem.Truncate((*describe)(row), maxMessageLen)
+}
+
+// Causes returns the reasons of the device's conditions Healthy and UniqueAddresses that report a problem. rows are
+// those of its claim.
+func (w *Writer) Causes(row *tables.DRAAllocation, rows []*tables.DRAAllocation) (causes []string) {
+	if reason := w.presentHealth(row, rows).Reason; reason != conditionHealthy {
+		causes = append(causes, reason)
+	}
+	if row.Probe.Conflicts != "" || w.allocatedTwice(row) != "" {
+		causes = append(causes, reasonDuplicateAddress)
+	}
+	return causes
 }
 
 // withHealth returns a copy of statuses with each device's health copied from the matching entry of others.

@@ -122,6 +122,8 @@ type Session struct {
 // Controller follows the NodeConfig: it starts the session, keeps it configured, and reports its status.
 type Controller struct {
 	Params
+	// OutsideClusterCIDRs names the API servers that --cluster-cidrs omits, or is "".
+	OutsideClusterCIDRs concurrency.Watchable[string]
 	// notReady is the reason why the driver is not serving. The readiness check reports it.
 	notReady atomic.Pointer[nodestatus.Problem]
 	// lastView is the input of the latest status.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/checkreport"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
@@ -57,6 +58,13 @@ func (c *Controller) report(watch *statedb.WatchSet, health cell.Health) {
 	watch.Add(mountsChanged)
 	if foreignMounts != "" {
 		v.Notices = append(v.Notices, nodestatus.Problem{Reason: nodestatus.ReasonForeignMount, Message: foreignMounts})
+	}
+	outside, outsideChanged := c.OutsideClusterCIDRs.Get()
+	ranges, rangesChanged := c.Cluster.Watch()
+	watch.Add(outsideChanged)
+	if outside != "" && ranges == nil { // The operator's ranges include the API servers.
+		watch.Add(rangesChanged)
+		v.Notices = append(v.Notices, nodestatus.Problem{Reason: serving.ReasonOutsideClusterCIDRs, Message: outside})
 	}
 	switch {
 	case len(v.NotReady) > 0:
@@ -174,6 +182,12 @@ func (c *Controller) view(watch *statedb.WatchSet) nodestatus.View {
 		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonWaitingForNRI, Message: runtime.Reason})
 	}
 	v.AddKubelet(kubelet)
+	unwritable, unwritableChanged := c.session.Journal.Unwritable.Get()
+	watch.Add(unwritableChanged)
+	if unwritable != "" {
+		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonJournalUnwritable, Message: unwritable})
+	}
+	c.NodeMetrics.JournalUnwritable.Set(map[bool]float64{true: 1}[unwritable != ""])
 	v.AddSpoofing()
 	managed, managedChanged := c.NetManagers.Problems()
 	watch.Add(managedChanged)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/required"
@@ -27,6 +28,8 @@ import (
 const (
 	// examineInterval limits how long a condition without a link event goes unnoticed.
 	examineInterval = 10 * time.Second
+	// rediscoveryTime is how long a restarted agent needs to see each fault again, including those inside pods.
+	rediscoveryTime = 3 * examineInterval
 	// batchDelay is how long changes are collected before the PFs are queried. Changes come in bursts from work that
 	// kubelet or the runtime is waiting for. A link state that lasts less than this delay can be missed.
 	batchDelay = 100 * time.Millisecond
@@ -294,8 +297,18 @@ func (m *Monitor) report(name string, before, after *tables.DeviceHealth) {
 		}
 		if after == nil {
 			m.Events.Healthy(row, fmt.Sprintf("device %s of pool %s is healthy again", name, row.Pool))
-		} else {
+		} else if !m.wasReported(row, after) {
 			m.Events.Unhealthy(row, fmt.Sprintf("device %s of pool %s: %s", name, row.Pool, after.Message()))
 		}
 	}
+}
+
+// wasReported reports whether the fault has lasted since the agent's previous run, which has put it in the claim.
+func (m *Monitor) wasReported(row *tables.DRAAllocation, health *tables.DeviceHealth) bool {
+	fault := health.Faults[0]
+	reason := string(fault.Cause)
+	if health.Redundant {
+		reason = claimdevices.ReasonBondDegraded
+	}
+	return row.FormerHealth == reason && fault.Since.Sub(m.began) < rediscoveryTime
 }

@@ -450,3 +450,31 @@ func TestOnlyAChangedManagerIsAsked(t *testing.T) {
 		require.Equal(t, 1, looksAfter(otherKind), "a failure is not an answer")
 	})
 }
+
+func TestRestartRepeatsNoEvent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "shown", "changed")
+		down := types.Fault{Cause: types.CausePFDown, Of: types.OfPF, Message: "down"}
+		for name, former := range map[string]string{"shown": "PFDown", "changed": "NoCarrier"} {
+			w.allocate(name, "")
+			txn := w.db.WriteTxn(w.allocations)
+			row, _, _ := w.allocations.Get(txn, tables.AllocationsByDevice(name))
+			_, _, err := w.allocations.Insert(txn, row.With(func(r *tables.DRAAllocation) { r.FormerHealth = former }))
+			require.NoError(t, err)
+			txn.Commit()
+			w.seen[name] = []types.Fault{down}
+		}
+		w.run()
+		time.Sleep(rediscoveryTime)
+		require.Len(t, w.causes(), 2)
+		require.Len(t, w.told, 1)
+		require.Contains(t, w.told[0], "device changed")
+
+		w.observe("shown")
+		time.Sleep(2 * recoveryDelay)
+		w.observe("shown", down)
+		time.Sleep(2 * debounceDelay)
+		require.Len(t, w.causes(), 2)
+		require.Len(t, w.told, 3, "the recovery and the next fault are news")
+	})
+}

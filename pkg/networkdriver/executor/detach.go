@@ -107,6 +107,7 @@ func (e *Executor) moveOut(ctx context.Context, m *move, netns string) error {
 
 func (m *move) recordReturn() {
 	m.now.Probe = tables.ProbeResult{}
+	forgetRenewal(m.now)
 	m.now.Progress = tables.Progress{}
 	m.now.Spoofing = tables.SpoofingState{}
 	m.now.Attachment = nil

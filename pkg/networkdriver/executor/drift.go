@@ -135,7 +135,8 @@ func (e *Executor) expel(ctx context.Context, m *move, all []*move) {
 		// A userspace driver in the pod has opened the device.
 		m.err = problem.Errorf("%w; the device has no interface that could be taken out of the pod", m.err).
 			Fix("delete the pod")
-		if m.row.Error != m.message() {
+		m.now.FormerError = ""
+		if m.row.Error != m.message() && m.row.FormerError != m.message() {
 			e.deps.Events.Warn(podOf(m.row), types.ReasonWrongVLAN,
 				m.row.Describe()+": the device is in the wrong VLAN: "+m.err.Error())
 		}

@@ -11,6 +11,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -67,7 +68,7 @@ func (e *Executor) apply(ctx context.Context, i podinterface.Interface, former t
 		if err = e.deps.Interfaces.ApplyLease(link, config); err != nil {
 			err = addressStepError{err}
 		} else if had := former.Lease(); lease.NotApplied != "" && (had == nil || had.NotApplied != lease.NotApplied) {
-			e.warnOfLease(i, lease.NotApplied)
+			e.deps.Events.Warn(podOf(i.Stored()), claimdevices.ReasonLeaseNotApplied, aboutLease(i, lease.NotApplied))
 		}
 	}
 	described := withLeasedAddress(link, former.Lease(), config)
@@ -175,7 +176,7 @@ func (e *Executor) changeInterface(ctx context.Context, seen podinterface.Interf
 		return err
 	}
 	if after.Config().Lease() != before.Config().Lease() {
-		after = after.With(func(r *tables.DRAAllocation) { r.Progress.AddressRefused = "" })
+		after = after.With(func(r *tables.DRAAllocation) { r.Progress.AddressRefused = "" }).With(forgetRenewal)
 	}
 	var changes []change
 	for _, row := range after.Members {

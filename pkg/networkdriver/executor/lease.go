@@ -10,6 +10,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -33,7 +34,8 @@ type Leases interface {
 func (e *Executor) MaintainLease(ctx context.Context, i podinterface.Interface) error {
 	lease, err := e.deps.Leases.Successor(ctx, i.Row())
 	if errors.Is(err, types.ErrUnusableRenewal) {
-		e.warnOfLease(i, problem.Report(err).Error())
+		message := aboutLease(i, problem.Report(err).Error())
+		return errors.Join(err, e.Remark(context.WithoutCancel(ctx), i.Stored(), claimdevices.ReasonLeaseNotApplied, message))
 	}
 	if err != nil {
 		return err
@@ -41,8 +43,13 @@ func (e *Executor) MaintainLease(ctx context.Context, i podinterface.Interface) 
 	return e.setLease(ctx, i, lease)
 }
 
-func (e *Executor) warnOfLease(i podinterface.Interface, message string) {
-	e.deps.Events.Warn(podOf(i.Stored()), types.ReasonLeaseNotApplied, "network "+i.Config().Network+": "+message)
+func aboutLease(i podinterface.Interface, message string) string {
+	return "network " + i.Config().Network + ": " + message
+}
+
+// forgetRenewal ends the remark on an unusable renewal, once its lease is replaced or gone.
+func forgetRenewal(row *tables.DRAAllocation) {
+	row.Remarks = row.Remarks.With(claimdevices.ReasonLeaseNotApplied, "")
 }
 
 func (e *Executor) setLease(ctx context.Context, seen podinterface.Interface, lease *types.Lease) error {

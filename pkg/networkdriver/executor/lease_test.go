@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dhcp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -195,7 +196,7 @@ func TestRenewalIsApplied(t *testing.T) {
 	require.Subset(t, renew(wider), []string{"remove 192.0.2.50/24", "remove former routes", "apply 192.0.2.50/23 to net1"})
 	require.Equal(t, []string{"192.0.2.50/23"}, f.row("a").Attachment.IPs)
 	renew(new(*wider))
-	require.Equal(t, 1, strings.Count(strings.Join(f.node.events, "\n"), types.ReasonLeaseNotApplied))
+	require.Equal(t, 1, strings.Count(strings.Join(f.node.events, "\n"), claimdevices.ReasonLeaseNotApplied))
 }
 
 func TestLogHasATrailOfAddresses(t *testing.T) {

@@ -88,7 +88,7 @@ func TestTargetWithAnotherMACIsWarned(t *testing.T) {
 		f.deps.VM = func(kubetypes.UID) kubevirt.VM {
 			return kubevirt.VM{Guest: kubevirt.Guest{MACs: map[string]string{"pod0": guest}}}
 		}
-		f.warnIfNotInherited(row)
+		f.withGuestRemarks(row)
 		require.Regexp(t, want, events.message)
 	}
 }

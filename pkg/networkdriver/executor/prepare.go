@@ -14,6 +14,7 @@ import (
 	"github.com/cilium/statedb"
 
 	"github.com/cilium/networkdriver/pkg/crashpoint"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -191,10 +192,8 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 	err = problem.InStage("addresses", err)
 	var prepared types.Device
 	if err == nil {
-		row = taken
-		e.warnIfNotInherited(row)
-		e.warnIfRouteWithheld(row)
-		e.warnIfNothingToKeep(row)
+		row = e.withGuestRemarks(taken)
+		row = e.withRemark(row, claimdevices.ReasonNoHostAddress, nothingToKeep(row))
 		crashpoint.Here(crashpoint.SetupBefore)
 		prepared, err = e.deps.Devices.PrepareDevice(ctx, row.PreparedDevice, row.Config)
 		err = problem.InStage("setup", err)
@@ -222,33 +221,35 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		return row, problem.InStage("journal", err)
 	}
 	if row.Config.IsTuned() { // only now does the journal have the settings of a recreated VF
-		return row, problem.InStage("setup", e.tune(row))
+		return e.tune(row)
 	}
 	return row, nil
 }
 
-func (e *Executor) tune(row *tables.DRAAllocation) error {
+func (e *Executor) tune(row *tables.DRAAllocation) (*tables.DRAAllocation, error) {
 	deviations, err := e.deps.Tune(row)
-	if len(deviations) > 0 {
-		values := make([]string, len(deviations))
-		for i, d := range deviations {
-			values[i] = d.String()
-		}
-		e.deps.Events.Warn(podOf(row), types.ReasonTuningAdjusted, problem.Sprintf(
-			"network %s: the card of %s has rounded or ignored a value: %s",
-			row.Config.Network, row.Describe(), strings.Join(values, ", ")).
-			Fix("if the value in effect does not suit the pod, choose another value or card"))
+	if err != nil || len(deviations) == 0 {
+		return row, problem.InStage("setup", err)
 	}
-	return err
+	values := make([]string, len(deviations))
+	for i, d := range deviations {
+		values[i] = d.String()
+	}
+	row = e.withRemark(row, claimdevices.ReasonTuningAdjusted, problem.Sprintf(
+		"network %s: the card of %s has rounded or ignored a value: %s",
+		row.Config.Network, row.Describe(), strings.Join(values, ", ")).
+		Fix("if the value in effect does not suit the pod, choose another value or card"))
+	return row, problem.InStage("journal", e.deps.Journal.Save(row, true))
 }
 
-func (e *Executor) warnIfNothingToKeep(row *tables.DRAAllocation) {
-	if row.Config.KeepAddresses &&
-		!slices.ContainsFunc(device.InfoOf(row.PreparedDevice).Addressing.Addresses, nic.Address.ForPod) {
-		e.deps.Events.Warn(podOf(row), types.ReasonNoHostAddress, problem.Sprintf(
-			"keepAddresses: %s had no address on the node, so it has none in the pod", row.Describe()).
-			Fix("delete the pod, and create it again once the NIC has its address on the node"))
+// nothingToKeep describes a NIC that is to keep its addresses but has none, or returns "".
+func nothingToKeep(row *tables.DRAAllocation) string {
+	if !row.Config.KeepAddresses ||
+		slices.ContainsFunc(device.InfoOf(row.PreparedDevice).Addressing.Addresses, nic.Address.ForPod) {
+		return ""
 	}
+	return problem.Sprintf("keepAddresses: %s had no address on the node, so it has none in the pod", row.Describe()).
+		Fix("delete the pod, and create it again once the NIC has its address on the node")
 }
 
 // setUpAgain repeats the setup of a prepared device, which may create a new link. It saves the new state in the journal

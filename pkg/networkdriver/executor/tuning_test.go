@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -53,5 +54,6 @@ func TestRoundedTuningIsReportedOnce(t *testing.T) {
 	claim := f.lock()
 	require.NoError(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}))
 	require.NoError(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, Keep: f.rows()}))
-	require.Equal(t, []string{"pod " + types.ReasonTuningAdjusted}, f.node.events)
+	require.Equal(t, []string{"pod " + claimdevices.ReasonTuningAdjusted}, f.node.events)
+	require.Contains(t, f.row("a").Remarks, claimdevices.ReasonTuningAdjusted)
 }

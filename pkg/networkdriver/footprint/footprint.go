@@ -28,7 +28,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodepath"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 const (
@@ -45,7 +44,7 @@ type Params struct {
 	Allocations statedb.Table[*tables.DRAAllocation]
 	// Complete is closed once the table has every prepared device.
 	Complete <-chan struct{}
-	Events   types.Events
+	Remarks  nodepath.Remarks
 	// Sysctls is a writable mount of /proc/sys/net.
 	Sysctls string
 	// Managers has a manager of each kind of device.
@@ -96,7 +95,7 @@ type Owner struct {
 // New returns an owner.
 func New(p Params) *Owner {
 	return &Owner{Params: p, interval: checkInterval, parts: []part{
-		paths{&nodepath.Reconciler{Logger: p.Logger, Events: p.Events, Sysctls: p.Sysctls}},
+		paths{&nodepath.Reconciler{Logger: p.Logger, Remarks: p.Remarks, Sysctls: p.Sysctls}},
 		newParents(p.Logger, p.Managers),
 		openParents{p.GapsChanged},
 		pins{guard: p.XDP, filteredPods: p.FilteredPods, gapsChanged: p.GapsChanged},

@@ -272,7 +272,8 @@ func (p Params) CheckMounts() error {
 const repairInterval = 2 * time.Second
 
 // KeepRepaired rewrites deleted files of the journal that named returns, which is nil before the session exists. If a
-// mounted directory itself was deleted, it stops the agent, so that kubelet starts a container with a new mount.
+// mounted directory itself was deleted, it stops the agent, so that kubelet starts a container with a new mount. It
+// also checks that the journal can be written.
 func (j *Journal) KeepRepaired(ctx context.Context, health cell.Health, named func() *Journal, agent hive.Shutdowner,
 ) error {
 	var failing logging.Problems[string]
@@ -281,6 +282,7 @@ func (j *Journal) KeepRepaired(ctx context.Context, health cell.Health, named fu
 		var err error
 		if current := named(); current != nil {
 			err = current.Repair()
+			current.CheckWritable()
 		}
 		if lost := j.CheckMounts(); lost != nil {
 			j.Logger.Error("The agent needs a restart, which restores the journal from the other copy", "reason", lost)

@@ -36,6 +36,7 @@ func (d directories) journal(t *testing.T) *Journal {
 	require.NoError(t, err)
 	return New(Params{
 		Logger: slog.New(slog.DiscardHandler), DB: db, Table: table, Dir: d.dir, Backup: d.backup, BootID: "boot", NodeName: "node",
+		DriverName: "driver",
 	})
 }
 

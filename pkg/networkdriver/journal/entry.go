@@ -51,6 +51,8 @@ type Entry struct {
 	Config         types.DeviceConfig `json:"config"`
 	// PodClaim is [tables.DRAAllocation.PodClaim].
 	PodClaim string `json:"podClaim,omitempty"`
+	// Remarks is [tables.DRAAllocation.Remarks].
+	Remarks tables.Remarks `json:"remarks,omitempty"`
 	// Committed is true from the end of the device's setup until its release
 	// begins. Kubelet does not rely on an uncommitted device, so a restarted agent releases it.
 	Committed bool `json:"settled"`
@@ -116,6 +118,7 @@ func (e *Entry) Row(device types.Device) *tables.DRAAllocation {
 		PodName:           e.PodName,
 		Request:           e.Request,
 		PodClaim:          e.PodClaim,
+		Remarks:           e.Remarks,
 		IndexBeforeRebind: e.IndexBeforeRebind,
 	}
 }

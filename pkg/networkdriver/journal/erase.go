@@ -43,6 +43,6 @@ func isOwnFile(name string) bool {
 	if temporary, found := strings.CutSuffix(name, ".tmp"); found {
 		name = strings.TrimPrefix(temporary, ".")
 	}
-	return slices.Contains([]string{idFile, lockFile, lastConfigFile}, name) ||
+	return slices.Contains([]string{idFile, lockFile, lastConfigFile, trialFile}, name) ||
 		slices.Contains([]string{suffix, leaseSuffix, claimSuffix, renameSuffix}, filepath.Ext(name))
 }

@@ -27,6 +27,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -63,6 +64,9 @@ type Params struct {
 // Journal manages the directory and the StateDB table that mirrors it.
 type Journal struct {
 	Params
+	// Unwritable says why the journal can take no new entry, or is "". See [Journal.CheckWritable].
+	Unwritable concurrency.Watchable[string]
+
 	mu sync.Mutex // serializes changes, and guards the fields below
 	id string
 	// files has the content of the files in Dir, by name. outdated names those that Backup may not have yet.
@@ -70,6 +74,8 @@ type Journal struct {
 	outdated map[string]bool
 	// repaired is the state of the directories in which Repair last succeeded.
 	repaired dirStamps
+	// hasFailedWrite is true from a failed write until [Journal.CheckWritable] succeeds.
+	hasFailedWrite bool
 	// locks are the open lock files.
 	locks []*os.File
 	// needsReprepare lists the claims that kubelet may consider prepared although their devices were released.
@@ -216,7 +222,7 @@ func (j *Journal) saveAs(driver, node string, row *tables.DRAAllocation, committ
 		Name: row.DeviceName, ShareID: row.ShareID, Manager: row.Manager, Device: encoded,
 		ClaimNamespace: row.ClaimNamespace, ClaimName: row.ClaimName, ClaimUID: row.ClaimUID,
 		PodName: row.PodName, PodUID: row.PodUID, Request: row.Request, Config: row.Config, PodClaim: row.PodClaim,
-		IndexBeforeRebind: row.IndexBeforeRebind, Committed: committed,
+		Remarks: row.Remarks, IndexBeforeRebind: row.IndexBeforeRebind, Committed: committed,
 	}
 	data, err := json.Marshal(e)
 	if err == nil && len(data) > maxSize {
@@ -236,6 +242,7 @@ func (j *Journal) saveAs(driver, node string, row *tables.DRAAllocation, committ
 		err = j.write(j.path(e.Name), data)
 	}
 	if err != nil {
+		j.hasFailedWrite = true
 		return problem.Errorf("write journal entry %s, which is needed to restore the device after an agent restart: %w",
 			j.path(e.Name), err).Fix("make sure that there is space and that %s can be written", j.Dir)
 	}

@@ -4,6 +4,7 @@
 package nodepath
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
@@ -40,16 +41,18 @@ type site struct {
 	kind       types.DeviceManagerType
 	node, lan  string
 	pods       int
-	events     []string
+	// remarks has the present remark of each pod, and events has each new one.
+	remarks map[string]string
+	events  []string
 	// isTableIncomplete is true while the agent has not compared the journal with the claims.
 	isTableIncomplete bool
 }
 
 func newSite(t *testing.T, kind types.DeviceManagerType) *site {
-	s := &site{T: t, kind: kind}
+	s := &site{T: t, kind: kind, remarks: map[string]string{}}
 	s.node, s.lan = s.newNamespace(), s.newNamespace()
 	s.reconciler = &Reconciler{
-		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), Events: s, Sysctls: "/proc/sys/net",
+		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), Remarks: s, Sysctls: "/proc/sys/net",
 	}
 	s.ip(s.node, "link add name nic index 100 up type veth peer name port netns "+s.lan)
 	s.ip(s.lan, "link add name switch up type bridge", "link set port master switch up",
@@ -76,8 +79,12 @@ func (s *site) newNamespace() string {
 	return ns
 }
 
-func (s *site) Warn(pod types.Sandbox, reason, message string) {
-	s.events = append(s.events, pod.PodName+" "+reason+": "+message)
+func (s *site) Remark(_ context.Context, row *tables.DRAAllocation, reason, message string) error {
+	if message != "" && message != s.remarks[row.PodName] {
+		s.events = append(s.events, row.PodName+" "+reason+": "+message)
+	}
+	s.remarks[row.PodName] = message
+	return nil
 }
 
 func (s *site) ip(ns string, commands ...string) string {

@@ -18,35 +18,27 @@ import (
 	"log/slog"
 	"net/netip"
 
-	kubetypes "k8s.io/apimachinery/pkg/types"
-
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// reasonNotReachable is the reason of the event for a pod with an address that its node does not reach.
-const reasonNotReachable = "NotReachableFromNode"
+// Remarks records what is amiss with a device. An empty message ends the remark.
+type Remarks interface {
+	Remark(ctx context.Context, row *tables.DRAAllocation, reason, message string) error
+}
 
 // Reconciler keeps the paths in the network namespace of the thread that runs it.
 type Reconciler struct {
-	Logger *slog.Logger
-	Events types.Events
+	Logger  *slog.Logger
+	Remarks Remarks
 	// Sysctls is a writable mount of /proc/sys/net.
 	Sysctls string
 
 	// accounted has the routes of the devices that this agent has seen while the table was incomplete.
 	accounted map[netip.Addr]bool
 	failures  logging.Problems[string]
-	warnings  logging.Problems[warning]
-}
-
-// warning is why the node does not reach an address of a pod.
-type warning struct {
-	namespace, pod string
-	uid            kubetypes.UID
-	message        string
 }
 
 // Concerns reports whether the device's network asks for a path.
@@ -55,8 +47,8 @@ func Concerns(row *tables.DRAAllocation) bool {
 }
 
 // Reconcile gives the devices their paths, and removes all others. The rows are those that [Concerns] selects. If they
-// may be incomplete, it removes only the paths of devices that it has seen. It reports new problems, and returns
-// whether there are none at all.
+// may be incomplete, it removes only the paths of devices that it has seen. It keeps each device's remark up to
+// date, and returns whether there is no problem at all.
 func (r *Reconciler) Reconcile(ctx context.Context, rows []*tables.DRAAllocation, isComplete bool) (ok bool) {
 	pods := make([]*pod, len(rows))
 	for i, row := range rows {
@@ -69,18 +61,18 @@ func (r *Reconciler) Reconcile(ctx context.Context, rows []*tables.DRAAllocation
 	} else {
 		r.failures.Solved()
 	}
-	var warnings []warning
+	ok = err == nil
 	for _, p := range pods {
-		for _, cause := range p.problems {
-			warnings = append(warnings, warning{p.ClaimNamespace, p.PodName, p.PodUID,
-				"network " + p.Config.Network + " has reachableFromNode, but " + cause.Error()})
+		ok = ok && len(p.problems) == 0
+		if len(p.problems) == 0 && !p.isDecided {
+			continue // The former remark may still hold.
+		}
+		failure := r.Remarks.Remark(ctx, p.DRAAllocation, claimdevices.ReasonNotReachableFromNode, p.remark())
+		if failure != nil { // The next pass tries again.
+			r.Logger.Debug("Cannot report on the node's path to a pod", "pod", p.Pod(), "error", failure)
 		}
 	}
-	for _, w := range r.warnings.Replace(warnings...) {
-		pod := types.Sandbox{PodNamespace: w.namespace, PodName: w.pod, PodUID: w.uid}
-		r.Events.Warn(pod, reasonNotReachable, w.message)
-	}
-	return err == nil && len(warnings) == 0
+	return ok
 }
 
 func (r *Reconciler) reconcile(pods []*pod, isComplete bool) error {
@@ -96,6 +88,9 @@ func (r *Reconciler) reconcile(pods []*pod, isComplete bool) error {
 	segments, err := r.plan(h, pods, present, isComplete)
 	if err != nil {
 		return err
+	}
+	for _, p := range pods {
+		p.isDecided = !p.State.Unlocated() && (p.Attachment == nil || !p.AwaitsProbe())
 	}
 	err = errors.Join(removeRoutes(h, present, segments), removeLinks(h, segments))
 	for _, s := range segments {

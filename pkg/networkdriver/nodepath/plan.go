@@ -17,7 +17,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
 // pod is one device of a pod, with what a pass has found.
@@ -25,6 +24,8 @@ type pod struct {
 	*tables.DRAAllocation
 	paths    []path
 	problems []error
+	// isDecided is true if the pass knew enough to find all problems.
+	isDecided bool
 }
 
 // path leads to an address of a pod. from are the node's addresses in its subnet, and the first is the default source.
@@ -34,6 +35,18 @@ type path struct {
 }
 
 func (p *pod) report(err error) { p.problems = append(p.problems, err) }
+
+// remark describes the problems, or returns "".
+func (p *pod) remark() string {
+	if len(p.problems) == 0 {
+		return ""
+	}
+	causes := make([]string, len(p.problems))
+	for i, err := range p.problems {
+		causes[i] = err.Error()
+	}
+	return "network " + p.Config.Network + " has reachableFromNode, but " + problem.Join(causes)
+}
 
 // addresses returns those that the network has given the pod, and that the pod has. The list in the row is not enough,
 // because it can come from the claim's status while the pod has no lease.
@@ -121,7 +134,7 @@ func (r *Reconciler) refusal(s *segment, p *pod, to netip.Addr, hasSource, isTak
 	case isTaken:
 		return problem.Errorf("another pod of the node has that address").Fix(another)
 	case p.Probe.Conflicts != "":
-		return problem.Errorf(traffic.AddressInUse).Fix(another)
+		return problem.Errorf("another host or pod uses an address of the pod").Fix(another)
 	// ipvlan delivers the pod's replies through the parent, which is not where the route to the pod leads.
 	case s.kind == types.DeviceManagerTypeIPvlan.String() && to.Is4() && r.hasStrictFilter(name):
 		return problem.Errorf("the strict rp_filter of %s would drop the replies of an ipvlan pod", name).

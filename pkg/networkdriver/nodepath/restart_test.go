@@ -38,7 +38,7 @@ func unlocated(row *tables.DRAAllocation) *tables.DRAAllocation {
 }
 
 func (s *site) restartAgent() {
-	s.reconciler = &Reconciler{Logger: s.reconciler.Logger, Events: s, Sysctls: s.reconciler.Sysctls}
+	s.reconciler = &Reconciler{Logger: s.reconciler.Logger, Remarks: s, Sysctls: s.reconciler.Sysctls}
 }
 
 func TestNodeKeepsItsConnectionToHostWithThePodsAddress(t *testing.T) {
@@ -54,6 +54,25 @@ func TestNodeKeepsItsConnectionToHostWithThePodsAddress(t *testing.T) {
 		toServer()
 	}
 	require.Contains(t, s.events[len(s.events)-1], "it has no carrier")
+}
+
+func TestRemarkLastsAsLongAsItsCause(t *testing.T) {
+	s := newSite(t, types.DeviceManagerTypeMacvlan)
+	row := s.newPod(pod4 + "/24")
+	s.mustPass(row)
+	s.ip(s.node, "address delete "+node4+"/24 dev nic")
+	require.False(t, s.pass(row))
+	require.Contains(t, s.remarks["pod1"], "it has no address in that subnet on nic")
+
+	s.restartAgent()
+	s.pass(unlocated(row))
+	require.NotEmpty(t, s.remarks["pod1"], "the agent knows nothing new yet")
+	s.pass(row)
+	require.Len(t, s.events, 1)
+
+	s.ip(s.node, "address add "+node4+"/24 dev nic")
+	s.mustPass(row)
+	require.Empty(t, s.remarks["pod1"])
 }
 
 func TestRouteWaitsForProbe(t *testing.T) {

@@ -227,7 +227,7 @@ func (s State) NUMADevices(driver string, pod kubetypes.UID) (devices []numa.Dev
 		}
 		if node := device.InfoOf(entry.Dev).PCI.NUMANode; node != nil {
 			id := cdi.ID(driver, row.ClaimUID, row.Request)
-			devices = append(devices, numa.Device{Name: row.DeviceName, CDI: id, Node: *node})
+			devices = append(devices, numa.Device{Row: row, CDI: id, Node: *node})
 		}
 	}
 	return devices

@@ -95,33 +95,30 @@ func SomeOf(first string, count int) string {
 	return fmt.Sprintf("%s and %d more", first, count-1)
 }
 
-const reasonOutsideClusterCIDRs = "OutsideClusterCIDRs"
-
-// CheckClusterCIDRs warns once if --cluster-cidrs omits an API server. Cilium's socket load balancer replaces a
-// ClusterIP before routing, so it is the backend's address that must stay on eth0.
-func CheckClusterCIDRs(ctx context.Context, log *slog.Logger, api kubernetes.Interface, events *Events,
-	cidrs *netipx.IPSet,
-) {
+// CheckClusterCIDRs describes the API servers that --cluster-cidrs omits, or returns "". Cilium's socket load balancer
+// replaces a ClusterIP before routing, so it is the backend's address that must stay on eth0.
+func CheckClusterCIDRs(ctx context.Context, log *slog.Logger, api kubernetes.Interface, cidrs *netipx.IPSet) string {
 	if cidrs == nil {
-		return
+		return ""
 	}
 	endpoints := api.DiscoveryV1().EndpointSlices(metav1.NamespaceDefault)
 	for delays := concurrency.NewBackoff(time.Second, time.Minute); delays.Wait(ctx) == nil; {
 		slice, err := endpoints.Get(ctx, "kubernetes", metav1.GetOptions{})
 		if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
 			log.Info("Cannot compare --cluster-cidrs with the API servers' addresses", "error", err)
-			return
+			return ""
 		}
 		if err != nil {
 			continue
 		}
-		if outside := endpointsOutside(cidrs, slice); len(outside) > 0 {
-			events.WarnNode(reasonOutsideClusterCIDRs, problem.Sprintf("with Cilium's socket load balancer, a pod "+
-				"with a preferred route cannot reach the API server through eth0").
-				Fix("add %s to the Helm value clusterCIDRs", strings.Join(outside, ", ")))
+		outside := endpointsOutside(cidrs, slice)
+		if len(outside) == 0 {
+			return ""
 		}
-		return
+		return problem.Sprintf("with Cilium's socket load balancer, a pod with a preferred route cannot reach the API "+
+			"server through eth0").Fix("add %s to the Helm value clusterCIDRs", strings.Join(outside, ", "))
 	}
+	return ""
 }
 
 func endpointsOutside(cidrs *netipx.IPSet, slice *discoveryv1.EndpointSlice) (prefixes []string) {

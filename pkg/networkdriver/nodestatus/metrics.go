@@ -14,13 +14,14 @@ import (
 
 // Metrics reports the node's device counts, and degraded states that need an administrator's attention.
 type Metrics struct {
-	LastConfig     prometheus.Gauge
-	Quarantined    prometheus.Gauge
-	allocations    *prometheus.GaugeVec
-	pools          *prometheus.GaugeVec
-	failed         prometheus.Gauge
-	awaitingConfig prometheus.Gauge
-	degraded       *prometheus.GaugeVec
+	LastConfig        prometheus.Gauge
+	Quarantined       prometheus.Gauge
+	JournalUnwritable prometheus.Gauge
+	allocations       *prometheus.GaugeVec
+	pools             *prometheus.GaugeVec
+	failed            prometheus.Gauge
+	awaitingConfig    prometheus.Gauge
+	degraded          *prometheus.GaugeVec
 }
 
 // NewMetrics returns the metrics without registering them.
@@ -33,6 +34,10 @@ func NewMetrics() *Metrics {
 		Quarantined: prometheus.NewGauge(prometheus.GaugeOpts{
 			Namespace: "cilium", Subsystem: "networkdriver", Name: "quarantined_devices",
 			Help: "Devices that are not published because their journal entry cannot be restored.",
+		}),
+		JournalUnwritable: prometheus.NewGauge(prometheus.GaugeOpts{
+			Namespace: "cilium", Subsystem: "networkdriver", Name: "journal_unwritable",
+			Help: "1 while the journal cannot be written, so that no new pod gets a device.",
 		}),
 		allocations: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Namespace: "cilium", Subsystem: "networkdriver", Name: "allocations",
@@ -59,7 +64,9 @@ func NewMetrics() *Metrics {
 
 // Collectors returns the collectors to register.
 func (m *Metrics) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{m.LastConfig, m.Quarantined, m.allocations, m.pools, m.failed, m.awaitingConfig, m.degraded}
+	return []prometheus.Collector{
+		m.LastConfig, m.Quarantined, m.JournalUnwritable, m.allocations, m.pools, m.failed, m.awaitingConfig, m.degraded,
+	}
 }
 
 // ExportState exports whether the node only waits for a config, and its condition Degraded.

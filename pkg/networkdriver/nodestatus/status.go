@@ -41,6 +41,7 @@ const (
 	ReasonRegistering        = problem.ReasonRegistering
 	ReasonRegistrationFailed = problem.ReasonRegistrationFailed
 	ReasonPublicationFailed  = problem.ReasonPublicationFailed
+	ReasonJournalUnwritable  = "JournalUnwritable"
 
 	ReasonAsConfigured     = "AsConfigured"
 	ReasonInProgress       = problem.ReasonInProgress

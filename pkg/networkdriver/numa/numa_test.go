@@ -4,6 +4,7 @@
 package numa
 
 import (
+	"context"
 	"os"
 	"strings"
 	"testing"
@@ -13,12 +14,16 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 type warnings []string
 
-func (w *warnings) Warn(_ types.Sandbox, _, message string) { *w = append(*w, message) }
+func (w *warnings) remark(_ context.Context, _ *tables.DRAAllocation, _, message string) error {
+	*w = append(*w, message)
+	return nil
+}
 
 func TestOneWarning(t *testing.T) {
 	root := t.TempDir()
@@ -41,20 +46,22 @@ func TestOneWarning(t *testing.T) {
 		"claimed elsewhere":     {"", "5,7", "a", 1},
 		"an implausible list":   {"", "0-99999", "a", 0},
 	} {
-		devices := []Device{{"vf0", "a", 0}, {"vf1", "b", 1}}
+		devices := []Device{
+			{&tables.DRAAllocation{DeviceName: "vf0"}, "a", 0}, {&tables.DRAAllocation{DeviceName: "vf1"}, "b", 1},
+		}
 		events := warnings{}
-		c := Checker{Sysfs: root, Events: &events, DevicesOf: func(kubetypes.UID) []Device { return devices }}
+		c := Checker{Sysfs: root, Remark: events.remark, DevicesOf: func(kubetypes.UID) []Device { return devices }}
 		spec := &api.Container{Name: "app", Env: []string{"DRA_CPUSET_1=" + tt.claimed}, Linux: &api.LinuxContainer{
 			Resources: &api.LinuxResources{Cpu: &api.LinuxCPU{Cpus: tt.cpus, Shares: &api.OptionalUInt64{Value: 2048}}},
 		}}
 		for restarts := range 2 {
 			c.Note(types.Sandbox{PodUID: "pod"}, spec, strings.Fields(tt.devices))
 			require.Len(t, events, restarts*tt.want, "%s: the runtime's call checks nothing", name)
-			c.Review()
+			c.Review(t.Context())
 			require.Len(t, events, tt.want, name)
 		}
 		devices = nil
-		c.Review()
+		c.Review(t.Context())
 		_, kept := c.containers.Load(key{"pod", "app"})
 		require.False(t, kept, name)
 	}

@@ -57,7 +57,14 @@ type DRAAllocation struct {
 	FormerIPs []string `json:",omitempty"`
 	// FormerDrops is the claim's condition FramesDropped when the agent restored the row, until it has found the link.
 	FormerDrops FormerCondition `json:",omitzero"`
-	// Probe is the result of duplicate address detection while the link is in the pod. It is not persisted.
+	// FormerHealth and FormerError are the reason of Healthy and the error in the claim's status when the agent restored
+	// the row. The previous run has sent the events for those.
+	FormerHealth string `json:",omitempty"`
+	FormerError  string `json:",omitempty"`
+	// Remarks say what is amiss with a device that passes traffic. The journal keeps them.
+	Remarks Remarks `json:",omitempty" yaml:",omitempty"`
+	// Probe is the result of duplicate address detection while the link is in the pod. A restored row has the conflicts
+	// in its claim's status until the first probe.
 	Probe ProbeResult `json:",omitzero"`
 	// Progress is what this run of the agent knows about the device's part in its pod's interface. It is not persisted.
 	Progress Progress `json:",omitzero"`

@@ -14,14 +14,6 @@ const (
 	ReasonFailedAttach = "FailedAttach"
 	// ReasonWaitsForAddress is the reason for a pod whose device waits for an IP address.
 	ReasonWaitsForAddress = "WaitsForAddress"
-	// ReasonAddressNotKept is the reason for the target of a migration that does not get the guest's addresses.
-	ReasonAddressNotKept = "AddressNotKept"
-	// ReasonLeaseNotApplied is the reason for a pod that does not get a part of its DHCP lease, or a renewal.
-	ReasonLeaseNotApplied = "LeaseNotApplied"
-	// ReasonNoHostAddress is the reason for a pod with keepAddresses whose NIC had no address on the host.
-	ReasonNoHostAddress = "NoHostAddress"
-	// ReasonTuningAdjusted is the reason for a pod whose card has rounded or ignored a value of its network's tuning.
-	ReasonTuningAdjusted = "TuningAdjusted"
 	// ReasonFailedPrepare is the reason for a pod to which a claim cannot be reassigned. When kubelet's own Prepare
 	// call fails, kubelet records the event.
 	ReasonFailedPrepare = "FailedPrepare"

@@ -183,7 +183,7 @@ func (c *controller) sync(ctx context.Context, name cache.ObjectName) error {
 	}
 	t, err := targetOf(service)
 	if err != nil {
-		c.events.Event(service, corev1.EventTypeWarning, reasonInvalidService, "The Service gets no endpoints: "+err.Error())
+		c.warnWhileItHolds(service, reasonInvalidService, "The Service gets no endpoints: "+err.Error())
 		return c.remove(ctx, name, slices)
 	}
 	watch, err := c.watch(ctx, name, t)
@@ -194,14 +194,24 @@ func (c *controller) sync(ctx context.Context, name cache.ObjectName) error {
 		return errStaleCache
 	}
 	if foreign := watch.foreignSliceOf(name); foreign != "" {
-		c.events.Eventf(service, corev1.EventTypeWarning, reasonForeignSlices, "DNS also returns the addresses in "+
-			"EndpointSlice %s, which the driver does not manage; if a removed selector left it, recreate the Service", foreign)
+		c.warnWhileItHolds(service, reasonForeignSlices, "DNS also returns the addresses in EndpointSlice "+foreign+
+			", which the driver does not manage; if a removed selector left it, recreate the Service")
 	}
 	err = c.reconciler.Reconcile(logr.Discard(), service, c.endpoints(service, t, watch), slices, time.Time{})
 	if err != nil {
 		c.events.Event(service, corev1.EventTypeWarning, reasonWriteFailed, err.Error())
 	}
 	return err
+}
+
+// repeatEvents is shorter than the hour for which the API server keeps an event by default.
+const repeatEvents = 25 * time.Minute
+
+// warnWhileItHolds records an event, and examines the Service again before the event expires. The operator may not write
+// a Service's status, because that permission would also let it redirect the traffic of any address.
+func (c *controller) warnWhileItHolds(service *corev1.Service, reason, message string) {
+	c.events.Event(service, corev1.EventTypeWarning, reason, message)
+	c.queue.AddAfter(cache.MetaObjectToName(service), repeatEvents)
 }
 
 // awaitsCache reports whether the cached slices lack one of the controller's writes, until maxCacheLag has passed.
@@ -231,7 +241,7 @@ func (c *controller) endpoints(service *corev1.Service, t target, watch *namespa
 		endpoints = append(endpoints, endpointPods(pod, watch.devices(pod, t.network))...)
 	}
 	if anyRunning && len(endpoints) == 0 {
-		c.events.Event(service, corev1.EventTypeWarning, reasonNotOnNetwork, fmt.Sprintf(
+		c.warnWhileItHolds(service, reasonNotOnNetwork, fmt.Sprintf(
 			"No selected pod has an address on network %s; compare the annotation %s with the pods' claims",
 			t.network, networkAnnotation))
 	}

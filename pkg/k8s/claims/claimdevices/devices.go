@@ -26,6 +26,17 @@ import (
 // ReasonNotPrepared is the reason of the condition Ready for a device that its pod had, and that is not prepared now.
 const ReasonNotPrepared = "NotPrepared"
 
+// ConditionHealthy is false while the device has a fault. Its reason is the most severe cause, or else "Healthy".
+const ConditionHealthy = "Healthy"
+
+// ConditionUniqueAddresses is present, and false, only while another host has an address of the device. It is separate
+// from Healthy, because any host on the L2 segment can cause it.
+const ConditionUniqueAddresses = "UniqueAddresses"
+
+// ReasonBondDegraded is the reason of the condition Healthy, which stays true, for a bond member that has failed while
+// another member works.
+const ReasonBondDegraded = "BondDegraded"
+
 // ConditionLearnedAddresses is present, and true, while an interface has addresses from SLAAC that are not in
 // networkData.ips, because they are deprecated or a pod could choose them. Its message lists them, separated by spaces.
 const ConditionLearnedAddresses = "LearnedAddresses"
@@ -113,7 +124,7 @@ func newDevice(request string, record Record, status resourceapi.AllocatedDevice
 		Addresses: addresses(joined.Addresses, link.IPs),
 		Policy:    joined.Policy,
 		Attached:  meta.IsStatusConditionTrue(status.Conditions, "Ready"),
-		Healthy:   passesTraffic(meta.FindStatusCondition(status.Conditions, "Healthy")),
+		Healthy:   passesTraffic(meta.FindStatusCondition(status.Conditions, ConditionHealthy)),
 	}
 	if meta.IsStatusConditionFalse(status.Conditions, netpolicy.ConditionPolicyEnforced) {
 		d.PolicyProblem = *meta.FindStatusCondition(status.Conditions, netpolicy.ConditionPolicyEnforced)

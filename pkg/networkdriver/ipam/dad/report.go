@@ -30,7 +30,7 @@ func (r Reporter) Report(ctx context.Context, row *tables.DRAAllocation) (result
 	if result.Skipped == "" || final {
 		result.Decided = row.ProbeSubject()
 	}
-	if result.Conflicts != "" && result != row.Probe {
+	if result.Conflicts != "" && result.Conflicts != row.Probe.Conflicts {
 		r.Logger.Warn("Another host has an address of a pod", "device", row.DeviceName, "pod", row.Pod(),
 			"conflicts", result.Conflicts)
 		r.Events.DuplicateAddress(row, fmt.Sprintf("device %s: %s", row.DeviceName, result.Conflicts))

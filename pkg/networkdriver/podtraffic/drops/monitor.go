@@ -10,6 +10,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -114,7 +115,7 @@ type history struct {
 	noticed
 }
 
-func (h *history) condition() condition { return condition{h.report, h.shown} }
+func (h *history) condition() condition { return condition{h.report, h.shown, h.silent} }
 
 func newHistory() *history {
 	return &history{
@@ -145,16 +146,22 @@ type episode struct {
 
 // Describe returns the reason and the message of the interface's condition FramesDropped, or "". It reads only memory.
 func (m *Monitor) Describe(i podinterface.Interface) (reason, message string) {
+	return m.conditionOf(i).describe()
+}
+
+// SilentGateway returns the gateway that does not answer the interface, if there is one. It reads only memory.
+func (m *Monitor) SilentGateway(i podinterface.Interface) netip.Addr { return m.conditionOf(i).silent }
+
+func (m *Monitor) conditionOf(i podinterface.Interface) condition {
 	if i.Link() == nil {
-		return "", ""
+		return condition{}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := m.conditions[keyOf(i)]
 	if former, isResumed := m.resumed[keyOf(i)]; isResumed {
-		c = formerCondition(former)
+		return formerCondition(former)
 	}
-	return c.describe()
+	return m.conditions[keyOf(i)]
 }
 
 // Run scans until the context ends. It calls changed with each claim for which [Monitor.Describe] has another result.

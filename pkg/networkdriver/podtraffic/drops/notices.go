@@ -17,7 +17,8 @@ import (
 const resolutionTime = 5 * time.Second
 
 // noticed is the part of a history that leads to [traffic.Notices]. Any pod can cause those at will, and a limit's
-// drops are no fault, so they cause no event, and a pod gets one write for them in refreshTime.
+// drops are no fault, so they cause no event, and a pod gets one write for them in refreshTime. Only the return of a
+// gateway is written sooner.
 type noticed struct {
 	// suspect is the gateway that has not answered in the last scan, which was at scannedAt. It becomes silent once the
 	// pod has asked again in vain.
@@ -85,7 +86,9 @@ func (m *Monitor) reviewNotices(all []podinterface.Interface, now time.Time) (ch
 		row := i.Stored()
 		h := m.histories[keyOf(i)]
 		b := m.budgets[row.PodUID]
-		if !b.allows(row.ClaimRef(), now) || !b.noticedAt.Equal(now) && now.Sub(b.noticedAt) < refreshTime {
+		isTooSoon := !b.noticedAt.Equal(now) && now.Sub(b.noticedAt) < refreshTime
+		hasGatewayReturned := h.shown.SilentGateway.IsValid() && !h.silent.IsValid()
+		if !b.allows(row.ClaimRef(), now) || isTooSoon && !hasGatewayReturned {
 			continue
 		}
 		h.shown = h.notices(now)

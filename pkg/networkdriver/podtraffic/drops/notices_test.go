@@ -130,6 +130,17 @@ func TestSilentGateway(t *testing.T) {
 	}
 }
 
+func TestReturnOfGatewayIsReportedAtOnce(t *testing.T) {
+	s := newSite(t, "10.1.0.1")
+	s.send("incomplete")
+	require.Equal(t, traffic.ReasonGatewaySilent, s.scan(1+gatewayTurns).Reason)
+	require.Equal(t, s.gateway, s.monitor.SilentGateway(s.podInterface()))
+	testenv.IP(t, s.router, "address add 10.1.0.1/24 dev lan")
+	s.send("reachable")
+	require.Zero(t, s.scan(1))
+	require.Zero(t, s.monitor.SilentGateway(s.podInterface()))
+}
+
 func TestNoticesShareOneWrite(t *testing.T) {
 	s := newSite(t, "10.1.0.1")
 	s.limited = 7
@@ -140,6 +151,7 @@ func TestNoticesShareOneWrite(t *testing.T) {
 	s.restart()
 	s.send("incomplete")
 	require.Equal(t, first, s.scan(scansPerRefresh-1), "the gateway waits for the next write")
+	require.Equal(t, s.gateway, s.monitor.SilentGateway(s.podInterface()), "the metric does not wait")
 	for range 3 * scansPerRefresh {
 		s.limited++
 		s.scan(1)

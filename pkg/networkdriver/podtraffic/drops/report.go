@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
@@ -21,6 +22,8 @@ const maxDescribed = 3
 type condition struct {
 	report  report
 	notices traffic.Notices
+	// silent is the result of the last scan, which the notices may not have yet.
+	silent netip.Addr
 }
 
 // describe prefers the reason of forged frames, which can also be why a gateway does not answer.

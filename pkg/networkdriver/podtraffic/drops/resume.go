@@ -34,7 +34,7 @@ func (m *Monitor) Resume(i podinterface.Interface) {
 // formerCondition returns what a claim said before the restart, without a cause that the agent does not know.
 func formerCondition(former tables.FormerCondition) condition {
 	notices, rest := traffic.CutNotices(former.Message)
-	c := condition{notices: notices}
+	c := condition{notices: notices, silent: notices.SilentGateway}
 	if reason := traffic.ParseCause(former.Reason); reason != 0 && !reason.IsIntended() {
 		c.report = report{reason: reason, message: rest}
 	}

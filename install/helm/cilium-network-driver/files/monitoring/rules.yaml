@@ -28,6 +28,32 @@ groups:
     annotations:
       summary: "No node serves the network {{ $labels.network }}; its new pods do not start."
       runbook: Documentation/troubleshoot.md#networkdrivernetworkdown
+  - alert: NetworkDriverPodsCutOff
+    expr: >-
+      sum by (cause) (cilium_networkdriver_unhealthy_pods{tenant_can_cause="false",
+      cause=~"GatewaySilent|LinkMissing|DriverGone|PFDown|NoCarrier|LeaseLost|VLANFiltered|BridgeFiltered|WrongParent|MTUTooSmall"}) > 0
+    for: 5m
+    labels:
+      severity: critical
+    annotations:
+      summary: "{{ $value }} running pods lose traffic on a second network: {{ $labels.cause }}."
+      runbook: Documentation/troubleshoot.md#networkdriverpodscutoff
+  - alert: NetworkDriverPodsUnhealthy
+    expr: sum by (cause) (cilium_networkdriver_unhealthy_pods{tenant_can_cause="true"}) > 0
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      summary: "{{ $value }} running pods report {{ $labels.cause }}, which their tenants may have caused."
+      runbook: Documentation/troubleshoot.md#networkdriverpodsunhealthy
+  - alert: NetworkDriverJournalUnwritable
+    expr: cilium_networkdriver_journal_unwritable == 1
+    for: 5m
+    labels:
+      severity: critical
+    annotations:
+      summary: "The agent on {{ $labels.node }} cannot write its journal; pods with claims do not start there."
+      runbook: Documentation/troubleshoot.md#networkdriverjournalunwritable
   - alert: NetworkDriverDeviceFailed
     expr: sum by (node) (cilium_networkdriver_failed_devices) > 0
     for: 5m
@@ -100,6 +126,14 @@ groups:
     annotations:
       summary: "Claims on {{ $labels.node }} repeatedly fail to be prepared."
       runbook: Documentation/troubleshoot.md#networkdriverpreparefails
+  - alert: NetworkDriverPodsWaitForAddresses
+    expr: sum(increase(cilium_networkdriver_claim_operations_total{operation="prepare",result="waiting"}[15m])) > 3
+    for: 15m
+    labels:
+      severity: warning
+    annotations:
+      summary: "Pods keep waiting for an address, because their network is full or the address is taken."
+      runbook: Documentation/troubleshoot.md#networkdriverpodswaitforaddresses
   - alert: NetworkDriverMovesFail
     expr: sum by (node, operation) (increase(cilium_networkdriver_moves_total{result="failure"}[15m])) > 3
     for: 15m
