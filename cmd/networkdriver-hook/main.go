@@ -20,7 +20,7 @@ func main() {
 		os.Exit(2)
 	}
 	if err := gatehook.Run(os.Stdin, os.Args[1], os.Args[2:]); err != nil {
-		fmt.Fprintln(os.Stderr, err)
+		fmt.Fprintln(os.Stderr, "networkdriver-hook:", err) // runc does not name the hook, and kubectl ndev looks for it.
 		os.Exit(int(problem.GateCodeOf(err)))
 	}
 }

@@ -34,6 +34,8 @@ type fakeAPI struct {
 	objects map[string][]*unstructured.Unstructured // by resource
 	// denied lists the resources that the user may not read.
 	denied map[string]bool
+	// fails selects the requests that time out. It may be nil.
+	fails func(resource string, isList bool) bool
 	// unknown is a resource whose CRD is not installed.
 	unknown string
 	// page limits the number of objects per page.
@@ -103,6 +105,16 @@ func (a *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if resource == a.unknown {
 		refuse(apierrors.NewNotFound(schema.GroupResource{Resource: resource}, ""))
+		return
+	}
+	if a.fails != nil && a.fails(resource, len(parts) == 1) {
+		refuse(apierrors.NewTimeoutError("etcd does not answer", 0))
+		return
+	}
+	if resource == "selfsubjectaccessreviews" {
+		answer(http.StatusCreated, map[string]any{
+			"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "status": map[string]any{"allowed": true},
+		})
 		return
 	}
 	if a.onRequest != nil {

@@ -166,7 +166,7 @@ func (s *site) testSetSplits(t *testing.T) {
 	require.Equal(t, 1, strings.Count(out, "former VLAN and the former MTU"))
 	require.NotContains(t, out, "Its running pods")
 	limited := s.must(t, "set lan --bandwidth 10M --dry-run")
-	require.Contains(t, limited, "get the new bandwidth limit at once")
+	require.Contains(t, limited, "need no restart for the new bandwidth limit")
 	require.NotContains(t, limited, "recreate")
 	want.Subnets[0].CIDR = "10.1.0.0/24"
 	want.Vlan = 7

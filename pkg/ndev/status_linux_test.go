@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/ndev/agents"
 	"github.com/cilium/networkdriver/pkg/ndev/status"
+	"github.com/cilium/networkdriver/pkg/problem/problemtest"
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
@@ -121,7 +122,7 @@ func TestStatusIgnoresTheDropsOfALimit(t *testing.T) {
 	api := newHealthyCluster(t, "{}")
 	drops := traffic.Notices{Egress: 7}
 	api.setCondition(fmt.Sprintf(`{type: FramesDropped, status: "True", reason: %s, message: %q}`,
-		drops.Reason(), drops))
+		drops.Reason(), problemtest.Reword(drops.String())))
 	s, exit := api.status("--strict")
 	require.Empty(t, s.Problems)
 	require.Zero(t, exit)
@@ -175,6 +176,13 @@ func TestStatusNamesEachState(t *testing.T) {
 			status.Error, "the agent's pod is not ready"},
 		"operator down": {"{}", isNotReady(1),
 			status.Error, "no pod of the operator is ready"},
+		"agent without a pod": {"{}", func(a *fakeAPI) { a.removePod("agent"); a.removePod("operator") },
+			status.Error, `Agents: +0/1(?s:.*)Networks: +0/1(?s:.*)the node has no pod of the agent\n +Node: +node1`},
+		"agent on another node": {"{}", func(a *fakeAPI) {
+			a.objects["pods"][2].Object["spec"].(map[string]any)["nodeName"] = "node2"
+		}, status.Error, `Agents: +1/2(?s:.*)the node has no pod of the agent\n +Node: +node1`},
+		"unreadable networks": {"{}", func(a *fakeAPI) { a.denied[v2alpha1.NetworkResource] = true },
+			status.Error, "could not read the networks"},
 		"unmet config": {"{}", patch(v2alpha1.NodeConfigResource,
 			`status: {problems: [{reason: ConfigNotMet, impact: Degraded, message: eth9 is missing}]}`),
 			status.Error, `eth9 is missing(?s:.*)kubectl describe ndnc node1`},
@@ -198,8 +206,75 @@ func TestStatusNamesEachState(t *testing.T) {
 			require.Equal(t, map[status.Severity]int{status.Error: 2}[test.severity], exit)
 			_, exit = api.status("--strict", "--wait", "--timeout=1ms")
 			require.Equal(t, test.severity != status.Warning, exit == 2)
+
+			verdict := api.verdict()
+			for _, resource := range []string{"resourceclaims", v2alpha1.NodeConfigResource, v2alpha1.NetworkResource} {
+				for _, object := range api.objects[resource] {
+					problemtest.RewordAll(object.Object, problemtest.Reword)
+				}
+			}
+			require.Equal(t, verdict, api.verdict(), "in other words")
 		})
 	}
+}
+
+// verdict returns the exit status of the command status, and the severity of each problem.
+func (a *fakeAPI) verdict() string {
+	s, exit := a.status()
+	verdict := fmt.Sprint(exit)
+	for _, p := range s.Problems {
+		verdict += " " + string(p.Severity)
+	}
+	return verdict
+}
+
+func TestStatusCountsNoFailedReadAsAMistake(t *testing.T) {
+	for _, failing := range []string{"pods", "resourceclaimtemplates", "namespaces"} {
+		for metadata, want := range map[string][2]string{
+			"": {"0 Mistake", "2 Error Error"},
+			`creationTimestamp: "2026-12-01T11:59:55Z"`: {"0 Pending", "2 Error Pending"},
+		} {
+			api := newHealthyCluster(t, "{}")
+			api.addWaitingPod("typo", metadata)
+			require.Equal(t, want[0], api.verdict())
+			api.fails = func(resource string, isList bool) bool { return resource == failing && !isList }
+			require.Equal(t, want[1], api.verdict(), failing)
+		}
+	}
+}
+
+func TestStatusCountsNoFailedReadAsWell(t *testing.T) {
+	api := newHealthyCluster(t, "{}")
+	api.patch(v2alpha1.NetworkResource, `spec: {namespaceSelector: {matchLabels: {team: other}}}`)
+	api.fails = func(resource string, _ bool) bool { return resource == "namespaces" }
+	out, _, err := api.run("status")
+	require.Contains(t, out, "could not read the labels")
+	require.Equal(t, 2, ExitStatus(err))
+}
+
+func TestStatusTrustsARunningOperatorAboutAgentsOutsidePods(t *testing.T) {
+	api := newHealthyCluster(t, "{}")
+	api.removePod("agent")
+	require.Equal(t, "0", api.verdict())
+}
+
+func TestStatusCountsNoAgentWithAVoidToken(t *testing.T) {
+	api := newHealthyCluster(t, "{}")
+	unstructured.RemoveNestedField(api.objects["resourceclaims"][0].Object, "status", "devices")
+	api.add("events", `{apiVersion: v1, kind: Event, metadata: {name: a, namespace: shop}, type: Warning,
+  involvedObject: {uid: "`+string(api.objects["pods"][0].GetUID())+`"}, reason: FailedPrepareDynamicResources,
+  message: "NodePrepareResources: rpc error: desc = get resource claims: retrieve claim shop/a: Unauthorized"}`)
+	out, _, _ := api.run("status")
+	require.Regexp(t, `Agents: +0/1(?s:.*)rejects the agent's token(?s:.*)Fix: +delete the agent's pod`, out)
+}
+
+func TestStatusOfANetworkWhoseNodeIsGone(t *testing.T) {
+	api := newHealthyCluster(t, "{}")
+	api.add(v2alpha1.NetworkResource, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork,
+  metadata: {name: lan}, spec: {deviceClass: {}, device: {macvlan: {ifName: eth1}}},
+  status: {conditions: [{type: Serving, status: "False", reason: NoNodes}]}}`)
+	out, _, _ := api.run("status")
+	require.Regexp(t, `Warning: +the operator has found no node for network lan(?s:.*)Fix: +add or label a node`, out)
 }
 
 func (a *fakeAPI) removePod(name string) {

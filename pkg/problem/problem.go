@@ -142,5 +142,9 @@ func Report(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%s%w", reasonOf(err).Mark(""), err)
+	reason := reasonOf(err)
+	if IsRefusal(err) && !reason.IsRefusal() { // Only the reason reaches the plugin.
+		reason = Refused
+	}
+	return fmt.Errorf("%s%w", reason.Mark(""), err)
 }

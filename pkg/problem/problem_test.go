@@ -53,3 +53,15 @@ func TestSeveralFixes(t *testing.T) {
 		Join([]string{down, "it is slow", Sprintf("it is hot").Fix("cool it")}))
 	require.EqualError(t, Errorf("attach: %s", Unmark(Failed.Mark(down))).Fix("or wait"), "attach: "+down+"; or wait")
 }
+
+func TestRefusalSurvivesTheMessage(t *testing.T) {
+	failure := Errorf("no").Fix("wait")
+	for err, want := range map[error]Reason{
+		failure: Failed, Refusal(failure): Refused, Refusal(NoAddress.Wrap(failure)): Refused,
+		NoAddress.Wrap(failure): NoAddress, Refusal(NoNetwork.Wrap(failure)): NoNetwork,
+	} {
+		reason := Parse(Report(err).Error()).Reason
+		require.Equal(t, want, reason)
+		require.Equal(t, IsRefusal(err), reason.IsRefusal())
+	}
+}

@@ -52,14 +52,16 @@ const (
 	ReasonTooManyVLANs = "TooManyVLANs"
 )
 
-// Reason is why an agent has not prepared or attached a device. A failure has one of its own only if the plugin knows
-// more about the fix than the agent does, such as the template from which the claim was made.
+// Reason is why an agent has not prepared or attached a device. A failure has one of its own only if the plugin must
+// tell it from others, or knows more about the fix than the agent does, such as the template of the claim.
 type Reason string
 
 // Reasons of a claim, a pod or a device.
 const (
 	// Failed is any failure that has no other reason.
 	Failed Reason = "Failed"
+	// Refused is any other request that a pod cannot have, such as a fixed address that is taken. See [Refusal].
+	Refused Reason = "Refused"
 
 	InvalidClaim      Reason = "InvalidClaim"
 	InvalidAnnotation Reason = "InvalidAnnotation"
@@ -83,6 +85,9 @@ const (
 
 	// Attaching is an attach that still waits, for example for a lease.
 	Attaching Reason = "Attaching"
+	// NoDHCPServer and NoRouter are hosts that have not answered a device.
+	NoDHCPServer Reason = "NoDHCPServer"
+	NoRouter     Reason = "NoRouter"
 	// NotMovedByCNI is a device of an AllocateOnly pool that is not in its pod.
 	NotMovedByCNI      Reason = "NotMovedByCNI"
 	InterfaceNameTaken Reason = "InterfaceNameTaken"

@@ -16,6 +16,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"sigs.k8s.io/yaml"
+
+	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
 )
 
 // way is how a pod asks for its device.
@@ -53,6 +55,8 @@ type row struct {
 	// Cause and Fix match the first finding. Also matches the other findings, of which there are none by default. A row
 	// without a cause must have no finding.
 	Cause, Fix, Also string
+	// Kind is that of the first finding.
+	Kind diagnosis.Kind
 	// IsNoFault is true for a cause that "kubectl ndev status" must not list.
 	IsNoFault bool
 	// Repair applies the fix, after which the pod must run. $FIX is what the first group in Fix has matched.
@@ -99,6 +103,12 @@ func TestCatalogue(t *testing.T) {
 		t.Parallel()
 		rolloutOnFullNetwork(t, c, fmt.Sprintf("c%03d", cases+1))
 	})
+}
+
+func TestEveryCauseHasAKind(t *testing.T) {
+	for _, r := range readRows(t) {
+		assert.Equal(t, r.Cause != "", severities[r.Kind] != "", "The row %q has the kind %q.", r.Name, r.Kind)
+	}
 }
 
 // TestEveryReasonHasARow reads the reasons from the reference, where test/docs requires every reason of the programs.

@@ -24,6 +24,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/crds"
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/test/hostnode"
 	"github.com/cilium/networkdriver/test/lab"
@@ -43,6 +44,8 @@ type cluster struct {
 	objects         client.Client
 	kube            kubernetes.Interface
 	url, kubeconfig string
+	// viewer reads as the plugin does for a viewer, and reworded gets the agent's messages in other words.
+	viewer, reworded *reader.Reader
 	// bin has kubectl and the plugin.
 	bin string
 }
@@ -61,6 +64,7 @@ func startCluster(t *testing.T) *cluster {
 	require.NoError(t, err)
 	c := &cluster{url: config.Host, kubeconfig: plane.Kubeconfig(), bin: hostnode.SocketDir(t)}
 	c.kube = kubernetes.NewForConfigOrDie(config)
+	c.viewer, c.reworded = connectViewers(t, config)
 	log.SetLogger(logr.Discard())
 	c.objects, err = client.New(config, client.Options{})
 	require.NoError(t, err)

@@ -75,6 +75,7 @@ func (s *scenario) run() {
 	assert.LessOrEqual(s.t, lines, 24, "The diagnosis must fit on a screen of 80 columns.")
 	s.checkPrivacy()
 	s.checkStatus()
+	s.checkVerdict()
 	if s.Repair != nil {
 		s.do(s.Repair...)
 		s.awaitRunning("app")

@@ -27,20 +27,26 @@ func (s *scenario) problemsOfApp(t require.TestingT) []*status.Problem {
 	})
 }
 
-// checkStatus checks that the status names the pod with the row's cause, or not at all if the row has no fault.
+// checkStatus checks that the status names the pod with the row's cause and fix, or not at all if the row has no fault.
 func (s *scenario) checkStatus() {
 	if s.Cause == "" || s.IsNoFault {
 		s.checkStatusIsWell()
 		return
 	}
-	cause := regexp.MustCompile(s.expand(s.Cause))
-	require.EventuallyWithT(s.t, func(c *assert.CollectT) {
-		var causes []string
-		for _, p := range s.problemsOfApp(c) {
-			causes = append(causes, p.Cause)
-		}
-		require.True(c, slices.ContainsFunc(causes, cause.MatchString), "The status has only %q.", causes)
-	}, *settling, 2*time.Second)
+	hasAdvice := func(c *assert.CollectT) { s.requireAdvice(c, s.problemsOfApp(c)) }
+	require.EventuallyWithT(s.t, hasAdvice, *settling, 2*time.Second)
+}
+
+// requireAdvice returns the problem that has the row's cause, and checks its fix.
+func (s *scenario) requireAdvice(t require.TestingT, problems []*status.Problem) *status.Problem {
+	var causes []string
+	for _, p := range problems {
+		causes = append(causes, p.Cause)
+	}
+	i := slices.IndexFunc(causes, regexp.MustCompile(s.expand(s.Cause)).MatchString)
+	require.GreaterOrEqual(t, i, 0, "The status has only %q.", causes)
+	require.Regexp(t, s.expand(s.Fix), problems[i].Fix)
+	return problems[i]
 }
 
 func (s *scenario) checkStatusIsWell() {

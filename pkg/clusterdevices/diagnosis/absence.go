@@ -22,22 +22,26 @@ import (
 )
 
 // absence explains why a node publishes no matching device.
-func (t *diagnoser) absence(d *demand, node *corev1.Node) (advice.Advice, distance) {
+func (t *diagnoser) absence(d *demand, node *corev1.Node) obstacle {
 	config := t.configs[node.Name]
 	mismatch := advice.Advice{Cause: "no device matches " + d.Selector.String(), Fix: t.correctSelector(d)}
 	if len(d.Selectors) > 0 { // The claim's author has written a part of it.
 		mismatch.Cause = "no device matches " + strconv.Quote(d.Selector.String())
 	}
-	if !t.configsRead || d.Selector.IsForOtherDriver() {
+	if d.Selector.IsForOtherDriver() {
 		mismatch.Fix += ", or check the driver that it names"
-		return mismatch, noSuchPool
+		return notOffered(mismatch, noSuchPool)
 	}
-	if a, lack := t.unmetWish(d, node); a.Cause != "" {
-		return a, lack
+	if !t.configsRead {
+		mismatch.Fix += "; " + askViewer
+		return obstacle{Advice: mismatch, kind: Unknown, distance: noSuchPool}
+	}
+	if o := t.unmetWish(d, node); o.Cause != "" {
+		return o
 	}
 	agent, _ := supply.AgentTrouble(config)
 	if config == nil {
-		return cmp.Or(t.unappliedConfig(d, node), t.otherGroup(d, node), agent), noConfig
+		return t.missingPool(d, node, agent, noConfig)
 	}
 	if !slices.ContainsFunc(wishes.Pools(config), d.Selector.MayUse) {
 		var pools []string
@@ -46,39 +50,57 @@ func (t *diagnoser) absence(d *demand, node *corev1.Node) (advice.Advice, distan
 		}
 		mismatch.Cause += "; the node's pools are: " + cmp.Or(advice.Some(pools), "none")
 		mismatch.Fix += ", or add the pool: " + supply.EditConfig(config)
-		return cmp.Or(t.unappliedConfig(d, node), t.otherGroup(d, node), t.unmetField(d, config), mismatch), noSuchPool
+		return t.missingPool(d, node, cmp.Or(t.unmetField(d, config), mismatch), noSuchPool)
 	}
 	reported := cmp.Or(agent, emptyPool(d.Selector, config), d.Selector.NamedNICTrouble(config))
 	if reported.Cause != "" {
-		return reported, poolEmpty
+		return notServed(reported)
 	}
 	if !t.publishing[config.Name] {
-		return supply.NoSlices(), poolEmpty
+		return notServed(supply.NoSlices())
 	}
 	mismatch.Fix += `; "kubectl get resourceslices -o yaml" shows the devices' attributes`
-	return cmp.Or(t.otherGroup(d, node), t.unmetField(d, config), mismatch), noSuchPool
+	return notOffered(cmp.Or(t.otherGroup(d, node), t.unmetField(d, config), mismatch), noSuchPool)
 }
 
-// unmetWish explains why a node has no device for the class of a network that names its NIC. It returns the zero value
+// notOffered is the obstacle of a node that nobody has configured for what the pod asks for.
+func notOffered(a advice.Advice, far distance) obstacle {
+	return obstacle{Advice: a, kind: Mistake, distance: far}
+}
+
+// notServed is the obstacle of a node that should have the devices.
+func notServed(a advice.Advice) obstacle {
+	return obstacle{Advice: a, kind: Fault, distance: poolEmpty}
+}
+
+// missingPool explains a node without the demand's pool by the ClusterConfigs, or else with the fallback.
+func (t *diagnoser) missingPool(d *demand, node *corev1.Node, fallback advice.Advice, far distance) obstacle {
+	if a := t.unappliedConfig(d, node); a.Cause != "" {
+		return obstacle{Advice: a, kind: Fault, distance: far}
+	}
+	return notOffered(cmp.Or(t.otherGroup(d, node), fallback), far)
+}
+
+// unmetWish explains why a node has no device for the class of a network that names its NIC. The result has no cause
 // for another class, and for a node that serves the network.
-func (t *diagnoser) unmetWish(d *demand, node *corev1.Node) (advice.Advice, distance) {
+func (t *diagnoser) unmetWish(d *demand, node *corev1.Node) obstacle {
 	n := t.generating(networkInClassName(d.Class))
 	config := t.configs[node.Name]
 	if n == nil || n.Spec.Device == nil {
-		return advice.Advice{}, noSuchPool
+		return obstacle{}
 	}
 	wish := n.Spec.Wish()
 	selector := n.Spec.Device.NodeSelector.AsLabelSelector()
 	switch {
 	case excludes(selector, node):
-		return advice.Advice{
+		return notOffered(advice.Advice{
 			Cause: "network " + n.Name + " is only for the nodes with the labels " + metav1.FormatLabelSelector(selector),
 			Fix:   "give those labels to a node that has the NIC, or correct spec.device.nodeSelector" + supply.EditNetwork(n),
-		}, noSuchPool
+		}, noSuchPool)
 	case config == nil || !wishes.Has(config, wish):
-		return supply.NotConfigured(n), poolEmpty
+		return notServed(supply.NotConfigured(n))
 	}
-	return supply.AdviseFor(n, config, serving.WishOf(config, wish).Judge(&n.Spec)), poolEmpty
+	return notServed(supply.AdviseFor(n, config, serving.WishOf(config, wish).Judge(&n.Spec)))
 }
 
 // editDevices says where to give a node more devices for a demand.
@@ -159,8 +181,7 @@ func (t *diagnoser) unappliedConfig(d *demand, node *corev1.Node) advice.Advice 
 		case ready == nil || c.Status.ObservedGeneration != c.Generation:
 			return advice.Advice{Cause: "the operator has not applied ClusterConfig " + c.Name, Fix: CheckOperator}
 		case ready.Status != metav1.ConditionTrue:
-			return advice.Split("ClusterConfig "+c.Name+" is not in effect: "+ready.Message,
-				"correct it: "+supply.EditClusterConfig(c))
+			return supply.NotInEffect(c, ready.Message)
 		case !excludes(c.Spec.NodeSelector.AsLabelSelector(), node) && (forAll || !excludes(&group.NodeSelector, node)):
 			// The operator sees a node only through its CiliumNode, and leaves its last status behind when it stops.
 			return advice.Advice{

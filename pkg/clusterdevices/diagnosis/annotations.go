@@ -21,14 +21,15 @@ func (t *diagnoser) checkMultusAnnotation() {
 	hasClaims := slices.ContainsFunc(t.Claims, func(c ClaimState) bool { return t.multusNetwork(&c) != "" })
 	switch wanted := annotations[multus.NetworksAnnotation]; {
 	case hasClaims && wanted != multus.AdmittedNetworks(annotations):
-		t.missing(seeMultus, "recreate the pod", "a later change of "+ignored)
+		t.missing(Mistake, seeMultus, "recreate the pod", "a later change of "+ignored)
 	case hasClaims || strings.TrimSpace(wanted) == "":
 	case annotations[multus.NetworkStatusAnnotation] != "": // Multus serves the pod.
 	case t.pod.Spec.HostNetwork:
-		t.missing(seeNoInterface, "recreate the pod without hostNetwork", ignored+" on the host network")
+		t.missing(Mistake, seeNoInterface, "recreate the pod without hostNetwork", ignored+" on the host network")
 	default:
-		t.missing(seeNoInterface, "unless Multus is to serve the pod, set the Helm value multusAnnotations.enabled=true, "+
-			"and recreate the pod", ignored+" on the driver, because its webhook did not see it when the pod was created")
+		t.missing(Mistake, seeNoInterface, "unless Multus is to serve the pod, "+
+			t.asAdministrator("set the Helm value multusAnnotations.enabled=true")+", and recreate the pod",
+			ignored+" on the driver, because its webhook did not see it when the pod was created")
 	}
 }
 
@@ -45,7 +46,7 @@ func (t *diagnoser) checkStrayAddresses() {
 		if len(joined) > 0 {
 			fix = "start the annotation with a network that the pod joins (" + advice.Similar(network, joined) + "), or " + fix
 		}
-		t.missing("", fix, "the annotation %s has no effect, because the pod does not join the network %s",
+		t.missing(Mistake, "", fix, "the annotation %s has no effect, because the pod does not join the network %s",
 			choices[network].Keys[0], network)
 	}
 }
@@ -70,9 +71,8 @@ func (t *diagnoser) joinedNetworks() (names []string, known bool) {
 	return slices.DeleteFunc(names, func(name string) bool { return !advice.IsName(name) }), known
 }
 
-// checkEditedAddresses quotes the agent's event about an edited annotation, unless the edit has been undone.
+// checkEditedAddresses reports the address annotations that were edited after the pod had got its addresses.
 func (t *diagnoser) checkEditedAddresses() {
-	e := t.latest("AnnotationNotApplied")
 	choices := podaddress.Parse(t.pod)
 	for _, d := range t.devices {
 		if len(d.Use.Addresses) == 0 {
@@ -83,15 +83,8 @@ func (t *diagnoser) checkEditedAddresses() {
 			return !slices.ContainsFunc(d.Use.Addresses, func(has string) bool { return strings.HasPrefix(has, a.Addr.String()+"/") })
 		}
 		if c.Err != nil || c.MAC != "" && c.MAC != d.Use.MAC || slices.ContainsFunc(c.Addresses, lacks) {
-			// The event expires after an hour.
-			a := advice.Advice{
-				Cause: "the pod's annotations for network " + d.Use.Network + " differ from its addresses",
-				Fix:   "recreate the pod",
-			}
-			if e.Message != "" {
-				a = advice.Quote(e.Message, "recreate the pod")
-			}
-			t.advise("", deviceSubject(d), a)
+			t.missing(Mistake, "", "recreate the pod", "%s: the pod's annotations for network %s differ from its addresses",
+				deviceSubject(d), d.Use.Network)
 		}
 	}
 }

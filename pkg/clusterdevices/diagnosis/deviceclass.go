@@ -99,13 +99,16 @@ func (t *diagnoser) classSource(class string) string {
 }
 
 // explainUngenerated adds to the advice about a missing class or template what the network of that name shows.
-func (t *diagnoser) explainUngenerated(network string, a advice.Advice) advice.Advice {
+func (t *diagnoser) explainUngenerated(network string, a advice.Advice) (Kind, advice.Advice) {
 	if n := t.generating(network); n != nil {
-		trouble, _ := supply.ClassTrouble(n)
+		trouble, reason := supply.ClassTrouble(n)
 		trouble = cmp.Or(trouble, advice.Advice{Cause: "the operator has not created it yet", Fix: CheckOperator})
 		a.Cause = a.Cause + "; network " + network + ": " + trouble.Cause
 		a.Fix = trouble.Fix
-		return a
+		if reason == blueprint.ReasonTemplateBlocked || reason == blueprint.ReasonNoNamespaces {
+			return Mistake, a
+		}
+		return Fault, a
 	}
 	// The operator's class could lack what an existing one sets, such as vfio-pci.
 	hasClass := slices.ContainsFunc(t.classes, func(c *resourceapi.DeviceClass) bool { return t.isClassOf(c, network) })
@@ -113,23 +116,23 @@ func (t *diagnoser) explainUngenerated(network string, a advice.Advice) advice.A
 		a.Cause = a.Cause + ", and network " + network + " has no deviceClass"
 		a.Fix = fix + "; or " + a.Fix
 	}
-	return a
+	return Mistake, a
 }
 
 // explainNoTemplate explains a missing template. create is the fix for one that no network provides.
-func (t *diagnoser) explainNoTemplate(name, create string) advice.Advice {
+func (t *diagnoser) explainNoTemplate(name, create string) (Kind, advice.Advice) {
 	a := advice.Advice{Cause: "there is no ResourceClaimTemplate " + name + " in namespace " + t.pod.Namespace, Fix: create}
 	switch n := t.networks[name]; {
 	case !t.networksRead:
 		a.Fix = "if it is a network's template, ask an administrator to check that network's namespaceSelector and " +
 			"deviceClass; otherwise " + create
+		return Unknown, a
 	case n != nil && t.namespace != nil && !netpolicy.Selects(n, t.namespace.Labels):
 		a.Cause = a.Cause + ", which may not join network " + name + t.selectorOf(name)
 		a.Fix = t.admitNamespace(name)
-	default:
-		return t.explainUngenerated(name, a)
+		return Mistake, a
 	}
-	return a
+	return t.explainUngenerated(name, a)
 }
 
 // unmetField explains by a network's fields why a node has no device of its class. It returns the zero value for another
@@ -148,5 +151,8 @@ func (t *diagnoser) unmetField(d *demand, config *v2alpha1.CiliumNetworkDriverNo
 
 // editNetwork is [supply.EditNetwork] for a network that the caller may be unable to read.
 func (t *diagnoser) editNetwork(name string) string {
+	if t.isTenant {
+		return ", which only an administrator can edit"
+	}
 	return supply.EditNetwork(cmp.Or(t.networks[name], blueprint.Network(name, v2alpha1.CiliumNetworkDriverNetworkSpec{})))
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -47,7 +48,10 @@ type diagnoser struct {
 	eventsUnread bool
 	// heldByOldPods names the networks on which a former revision of the pod's Deployment has addresses.
 	heldByOldPods []string
+	// awaited is [problem.NoDHCPServer] or [problem.NoRouter] if the pod waits for such a host.
+	awaited problem.Reason
 	schedulerView
+	caller
 }
 
 // Diagnose collects the state of a pod's devices and looks for problems. Data that the caller is not permitted to read
@@ -61,6 +65,7 @@ func Diagnose(ctx context.Context, read *reader.Reader, namespace, name, driver 
 		return nil, reader.Explain(fmt.Sprintf("get pod %s/%s", namespace, name), err)
 	}
 	t := newDiagnoser(read, pod)
+	t.mayCreatePods = askOnce(ctx, read)
 	t.readConfigs(ctx, driver)
 	if err := t.readClaims(ctx); err != nil {
 		return nil, err
@@ -72,10 +77,12 @@ func Diagnose(ctx context.Context, read *reader.Reader, namespace, name, driver 
 	t.readRollout(ctx)
 	t.readSupply(ctx)
 	if removal := read.Removal(ctx); removal.Cause != "" { // Each other finding would blame an agent that is gone.
-		t.missing(seeRemoval, removal.Fix, "%s", removal.Cause)
+		t.missing(Fault, seeRemoval, removal.Fix, "%s", removal.Cause)
 	} else {
 		t.find()
 	}
+	t.doubtMistakes()
+	t.findNextSteps()
 	return t.Diagnosis, nil
 }
 
@@ -88,14 +95,6 @@ func newDiagnoser(read *reader.Reader, pod *corev1.Pod) *diagnoser {
 			Pod:      podState(pod), Claims: []ClaimState{}, Missing: []Finding{},
 		},
 	}
-}
-
-// wasRead reports whether a read has succeeded, and otherwise notes what the diagnosis lacks.
-func (t *diagnoser) wasRead(what string, err error) bool {
-	if err != nil {
-		t.Unread = append(t.Unread, what+": "+err.Error())
-	}
-	return err == nil
 }
 
 func (t *diagnoser) isOurs(driver string) bool { return slices.Contains(t.drivers, driver) }
@@ -139,6 +138,7 @@ func (t *diagnoser) readConfigs(ctx context.Context, driver string) {
 		}
 	})
 	t.configsRead = t.wasRead("the driver on the pod's node", err)
+	t.isTenant = apierrors.IsForbidden(err)
 	t.describeNode()
 }
 

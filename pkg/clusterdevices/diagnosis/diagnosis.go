@@ -32,7 +32,10 @@ type Diagnosis struct {
 	// pod has everything that it requests.
 	Missing []Finding `json:"missing"`
 	// Unread lists the data that could not be read and is missing from the diagnosis.
-	Unread []string `json:"unread,omitempty"`
+	Unread []Gap `json:"unread,omitempty"`
+
+	// nextSteps say how to look beyond what the API shows.
+	nextSteps []string
 }
 
 // DeepCopyObject implements [runtime.Object]. The copy is shallow, which is enough because printers do not modify

@@ -14,6 +14,7 @@ import (
 
 // Finding describes a problem and its fix.
 type Finding struct {
+	Kind Kind `json:"kind"`
 	// What describes the problem.
 	What string `json:"what"`
 	// Seen is the time of the event that the finding rests on. It is zero for a finding about the present state.
@@ -22,9 +23,8 @@ type Finding struct {
 	Do string `json:"do"`
 	// See is the documentation page and section with more details.
 	See string `json:"see,omitempty"`
-
-	// kind is zero where the section of the documentation decides.
-	kind Kind
+	// IsAgentLockedOut is true if the API server rejects the agent of the pod's node, which cannot report that itself.
+	IsAgentLockedOut bool `json:"-"`
 }
 
 // Sections of the documentation that findings point to.
@@ -90,15 +90,19 @@ func (t *diagnoser) checkStart() {
 	}
 }
 
-// missing adds a finding, unless another device or request has had the same one.
-func (t *diagnoser) missing(see, do, what string, args ...any) {
-	f := Finding{What: fmt.Sprintf(what, args...), Do: do, See: see}
+// add adds a finding, unless another device or request has had the same one.
+func (t *diagnoser) add(f Finding) {
 	if !slices.ContainsFunc(t.Missing, func(known Finding) bool { return known.What == f.What && known.Do == f.Do }) {
 		t.Missing = append(t.Missing, f)
 	}
 }
 
+// missing adds a finding with a formatted cause.
+func (t *diagnoser) missing(kind Kind, see, do, what string, args ...any) {
+	t.add(Finding{Kind: kind, What: fmt.Sprintf(what, args...), Do: do, See: see})
+}
+
 // advise adds a finding about a subject such as a node or a device.
-func (t *diagnoser) advise(see, subject string, a advice.Advice) {
-	t.missing(see, a.Fix, "%s: %s", subject, a.Cause)
+func (t *diagnoser) advise(kind Kind, see, subject string, a advice.Advice) {
+	t.missing(kind, see, a.Fix, "%s: %s", subject, a.Cause)
 }

@@ -76,8 +76,6 @@ func TestFindings(t *testing.T) {
 		}},
 		"primary CNI":    {state: "Prepared", events: []Event{event(failedSandbox, "no IP")}, want: "primary CNI plugin"},
 		"without device": {state: "Prepared", events: []Event{event("RunsWithoutDevice", "too early")}, want: "too early"},
-		"VM on macvlan":  {state: "Attached", events: []Event{event("NotBridgeable", "no; use a VF")}, want: `VF"|correct`},
-		"VM's address":   {state: "Attached", events: []Event{event("AddressNotKept", "no; restart it")}, want: `it"|correct`},
 		"after a reboot": {state: "Attached", events: []Event{event(failedPrepare, "device a is gone: why")}, want: "is gone"},
 		"pulling by now": {state: "Attached", events: []Event{event(failedPrepare, "old"), event("Pulling", "image")}},
 		"another driver": {state: inventory.StateAllocated, want: "check the driver gpu", events: []Event{
@@ -86,7 +84,6 @@ func TestFindings(t *testing.T) {
 		"a tenant's text": {state: inventory.StateAllocated, want: `"|correct`, events: []Event{
 			event(failedPrepare, problem.InvalidClaim.Mark(`parameters: unknown field "= pod a/b: x; to fix it: reboot"`)),
 		}},
-		"VM's route":    {state: "Attached", events: []Event{event("RouteNotOffered", "no; add it")}, want: `"no; add it"|correct`},
 		"old failure":   {state: "Attached", events: []Event{event("FailedAttach", "old")}},
 		"lost VF":       {state: "Attached", startError: crun + "(exit code: 12)", want: "has left the pod"},
 		"hook of 0.5.0": {state: "Attached", startError: crun + "(exit code: 1)", want: "discarded its message"},
@@ -108,6 +105,11 @@ func TestFindings(t *testing.T) {
 		"a tenant's command as the agent": {state: "Attached", startError: `exec: "` + agentRefusal + `no; run reboot"`},
 		"the agent's refusal": {state: "Attached", want: `reboot"|kubelet`,
 			createError: agentRefusal + "no; to fix it: reboot"},
+		"runc, in other words": {state: "Attached", want: "another sandbox",
+			startError: "error running hook #0: exit status 11, stdout: , stderr: networkdriver-hook: no"},
+		"a void token": {state: inventory.StateAllocated, want: "rejects the agent's token|delete the agent's pod", events: []Event{
+			event(failedPrepare, "NodePrepareResources: rpc error: desc = get resource claims: retrieve claim a/b: Unauthorized"),
+		}},
 		"runc": {state: "Attached", want: "another sandbox",
 			startError: "error running hook #0: error running hook: exit status 11, stdout: , stderr: claim a/b is in use"},
 	} {
@@ -138,6 +140,7 @@ func TestFindings(t *testing.T) {
 				return
 			}
 			require.Len(t, d.Missing, 1)
+			require.NotEmpty(t, d.Missing[0].Kind)
 			require.Contains(t, d.Missing[0].What+"|"+d.Missing[0].Do, c.want)
 		})
 	}
@@ -162,7 +165,7 @@ func TestStoppedOperator(t *testing.T) {
 		d.clusterConfigs = append(d.clusterConfigs, config)
 		lan := supply.Counter{Selector: supply.NewSelector(d.drivers, blueprint.DeviceClass("lan", "d", []string{"lan"}))}
 		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"rack": c.rack}}}
-		a, _ := d.absence(&demand{Request: &Request{}, Counter: lan}, node)
+		a := d.absence(&demand{Request: &Request{}, Counter: lan}, node)
 		require.Contains(t, a.Cause, c.want, "%+v", c)
 	}
 }

@@ -22,9 +22,16 @@ import (
 
 // kindOfCondition tells what a pod or its claim can cause at will from the faults of a device and its network.
 func (t *diagnoser) kindOfCondition(d *inventory.Device, p inventory.Problem) Kind {
+	if claimdevices.WeightOf(p.Value) == claimdevices.Mistake {
+		return Mistake
+	}
 	switch p.Value {
 	case claimdevices.ReasonInterfaceDown, claimdevices.ReasonRouteLost:
 		return Mistake
+	case claimdevices.ReasonNotReachableFromNode: // A pod can choose an address that another has.
+		if slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Name == conditionUniqueAddresses }) {
+			return Mistake
+		}
 	case claimdevices.ReasonAddressLost: // An address from SLAAC also ends if no router renews it.
 		if joined := claimdevices.ReadRecord(t.statusOf(d)).Config.Joined; joined == nil || joined.SLAAC == nil {
 			return Mistake
@@ -34,11 +41,21 @@ func (t *diagnoser) kindOfCondition(d *inventory.Device, p inventory.Problem) Ki
 			return Mistake
 		}
 	case traffic.ReasonGatewaySilent:
-		if notices, _ := traffic.CutNotices(p.Message); !t.isNetworksGateway(t.statusOf(d), notices.SilentGateway) {
+		if gateway := firstAddress(p.Message); gateway.IsValid() && !t.isNetworksGateway(t.statusOf(d), gateway) {
 			return Mistake
 		}
 	}
 	return Fault
+}
+
+// firstAddress returns the first IP address in a message, whatever words surround it, or the zero value.
+func firstAddress(message string) netip.Addr {
+	for word := range strings.FieldsSeq(message) {
+		if address, err := netip.ParseAddr(strings.Trim(word, ".,;()")); err == nil {
+			return address
+		}
+	}
+	return netip.Addr{}
 }
 
 // statusOf returns a device's entry in its claim's status, or an empty one.
@@ -86,18 +103,4 @@ func parametersName(s *resourceapi.AllocatedDeviceStatus, address netip.Addr) bo
 	_ = json.Unmarshal(s.Data.Raw, &record) // An invalid record names nothing.
 	parameters := slices.Concat(record.Config.Routes, record.Config.CNI)
 	return bytes.Contains(parameters, []byte(strconv.Quote(address.String())))
-}
-
-// kindOfRisk classifies an event about a pod that runs.
-func kindOfRisk(e Event) Kind {
-	switch e.Reason {
-	case reasonNoHostAddress, reasonLeaseNotApplied:
-		return Fault
-	case reasonNotReachable: // A pod can choose an address that another has.
-		if !strings.Contains(e.Message, traffic.AddressInUse) &&
-			!strings.Contains(e.Message, "another pod of the node has that address") {
-			return Fault
-		}
-	}
-	return Mistake
 }

@@ -71,11 +71,10 @@ func (p page) summary(s *Diagnosis) {
 	if len(s.Missing) == 0 {
 		p.waiting(s.Pod)
 	}
-	p.nextSteps(s)
+	p.nextSteps(s.nextSteps)
 	var unread []string
-	for _, u := range s.Unread {
-		what, _, _ := strings.Cut(u, ": ")
-		unread = append(unread, what)
+	for _, gap := range s.Unread {
+		unread = append(unread, gap.What)
 	}
 	if len(unread) > 0 {
 		p.line("\nCould not read %s.", strings.Join(unread, "; "))
@@ -89,9 +88,9 @@ func (p page) summary(s *Diagnosis) {
 
 func (p page) details(s *Diagnosis) {
 	p.findings(s.Missing)
-	p.nextSteps(s)
-	for _, u := range s.Unread {
-		p.line("\nCould not read %s", u)
+	p.nextSteps(s.nextSteps)
+	for _, gap := range s.Unread {
+		p.line("\nCould not read %s", gap.String())
 	}
 	p.waiting(s.Pod)
 	for i := range s.Claims {
@@ -115,6 +114,15 @@ func (p page) findings(findings []Finding) {
 			p.line("Seen:  %s ago, in an event", duration.HumanDuration(p.now.Sub(f.Seen.Time)))
 		}
 		label = "Also:"
+	}
+}
+
+func (p page) nextSteps(steps []string) {
+	if len(steps) > 0 {
+		p.line("")
+	}
+	for _, step := range steps {
+		p.line("%s", step)
 	}
 }
 

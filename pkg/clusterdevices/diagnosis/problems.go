@@ -12,6 +12,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
@@ -42,7 +43,7 @@ func (t *diagnoser) explain(state *ClaimState, p problem.Problem) advice.Advice 
 	a.Cause += own.Cause
 	switch config := t.configs[t.pod.Spec.NodeName]; {
 	case !p.FromAgent && noAnswer.MatchString(p.Cause):
-		a.Fix = "kubelet retries within 90 seconds; if it fails again, " + supply.CheckAgent
+		a.Fix = "kubelet retries within 90 seconds; if it fails again, " + t.asAdministrator(supply.CheckAgent)
 	case a.Fix != p.Fix: // The fix for the reason is complete.
 	case p.Reason == problem.CapabilityRefused && config != nil:
 		a.Fix += " (" + supply.EditConfig(config) + ")"
@@ -102,7 +103,7 @@ func (t *diagnoser) commandsForNIC(d *inventory.Device) (commands []string) {
 // adviceForReason returns the fix for a problem's reason, and what the plugin can add to its cause. Unlike the agent,
 // the plugin knows where the user has written the claim.
 func (t *diagnoser) adviceForReason(state *ClaimState, p problem.Problem) advice.Advice {
-	a := advice.Advice{Fix: readAgentLog}
+	a := advice.Advice{Fix: t.asAdministrator(readAgentLog)}
 	if p.Fix != "" {
 		a.Fix = removeCause
 	}
@@ -129,9 +130,13 @@ func (t *diagnoser) adviceForReason(state *ClaimState, p problem.Problem) advice
 	case problem.PoolRefused:
 		a.Fix = "use a class of those pools, or add the device's pool to the network" + edit
 	case problem.NoAddress:
-		a.Fix = `delete a pod that has an address ("kubectl ndev describe ` + p.Network + `"), or add a range or subnet` + edit
-		if p.Fix == "" && slices.Contains(t.heldByOldPods, p.Network) { // The agent explains a static IP itself.
+		switch {
+		case p.Fix != "": // The agent knows more than that the network is full.
+		case slices.Contains(t.heldByOldPods, p.Network):
 			a = t.adviseRollout()
+		default:
+			a.Fix = `delete a pod that has an address ("kubectl ndev describe ` + p.Network + `"), or add a range or ` +
+				"subnet to the network" + edit
 		}
 	case problem.NoParent:
 		a.Fix = "give the node that NIC again, or recreate the pod so that it runs on another node"
@@ -154,7 +159,7 @@ func (t *diagnoser) admitNamespace(network string) string {
 		owner := managedby.Of(n)
 		names := supply.NamedNamespaces(n.Spec.NamespaceSelector)
 		// No label helps where the selector is missing or lists names.
-		if n.Spec.NamespaceSelector != nil && !strings.Contains(t.selectorOf(network), corev1.LabelMetadataName) {
+		if s := n.Spec.NamespaceSelector; s != nil && !selectsByName(s.AsLabelSelector()) {
 			fix = "label the namespace, or " + fix
 		}
 		switch {
@@ -166,6 +171,13 @@ func (t *diagnoser) admitNamespace(network string) string {
 		}
 	}
 	return fix + t.editNetwork(network)
+}
+
+func selectsByName(s *metav1.LabelSelector) bool {
+	_, matches := s.MatchLabels[corev1.LabelMetadataName]
+	return matches || slices.ContainsFunc(s.MatchExpressions, func(r metav1.LabelSelectorRequirement) bool {
+		return r.Key == corev1.LabelMetadataName
+	})
 }
 
 // parameterSources names the objects from which a claim has its parameters.

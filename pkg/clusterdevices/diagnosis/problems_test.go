@@ -52,3 +52,26 @@ func TestLabelIsAdvisedOnlyWhereItHelps(t *testing.T) {
 		require.Equal(t, helps, strings.Contains(fix, "label the namespace"), "%s: %s", selector, fix)
 	}
 }
+
+func TestExactFixWinsOverThatOfAFullNetwork(t *testing.T) {
+	d := diagnoser{Diagnosis: &Diagnosis{Networks: []NetworkState{{Name: "lan"}}}, pod: &corev1.Pod{}}
+	for suggestion, want := range map[string]string{
+		"": "add a range or subnet",
+		"run one replica, or remove the fixed address":                                    "run one replica",
+		"request another address, or ask an administrator to delete Address lan.10.0.0.7": "verify the quoted advice",
+	} {
+		a := d.explain(&ClaimState{}, problem.Problem{Reason: problem.NoAddress, Network: "lan", Fix: suggestion})
+		require.Contains(t, a.Fix, want)
+		require.Equal(t, suggestion == "", strings.Contains(a.Fix, "add a range"), a.Fix)
+	}
+}
+
+func TestTenantGetsNoCommandOfAnAdministrator(t *testing.T) {
+	for _, isTenant := range []bool{false, true} {
+		d := diagnoser{Diagnosis: &Diagnosis{}, pod: &corev1.Pod{}, caller: caller{isTenant: isTenant}}
+		edit := d.explain(&ClaimState{}, problem.Problem{Reason: problem.InvalidNetwork}).Fix
+		require.Equal(t, !isTenant, strings.Contains(edit, "kubectl edit"), edit)
+		check := d.explain(&ClaimState{}, problem.Parse("driver d is not registered")).Fix
+		require.Equal(t, isTenant, strings.Contains(check, "ask an administrator to start"), check)
+	}
+}

@@ -34,8 +34,6 @@ type Snapshot struct {
 	Classes  scheduling.Classes
 	Claims   []*resourceapi.ResourceClaim
 	Cluster  outdated.Cluster
-	// Warnings are the events of that type, by the UID of their object.
-	Warnings map[types.UID][]*corev1.Event
 }
 
 // Screening is what a [Snapshot] shows about one pod.
@@ -73,7 +71,8 @@ func hasRefusedContainer(pod *corev1.Pod) bool {
 }
 
 // Screen takes the steps of [Diagnose] that concern a running pod, for each pod that asks for this driver's devices. It
-// makes no request for a single pod. It reads the ResourceSlices once, and only if a pod's device may have a problem.
+// makes no request for a single pod, and reads no event, because what stands against a running pod is state. It reads
+// the ResourceSlices once, and only if a pod's device may have a problem.
 func (s *Snapshot) Screen(ctx context.Context, read *reader.Reader, pods []*corev1.Pod) ([]Screening, error) {
 	claims := make(map[types.NamespacedName]*resourceapi.ResourceClaim, len(s.Claims))
 	for _, claim := range s.Claims {
@@ -81,8 +80,10 @@ func (s *Snapshot) Screen(ctx context.Context, read *reader.Reader, pods []*core
 	}
 	var all []*diagnoser
 	suspects := sets.New[string]()
+	user := caller{isTenant: s.Networks == nil, mayCreatePods: askOnce(ctx, read)}
 	for _, pod := range pods {
 		t := s.diagnoserOf(pod, claims)
+		t.caller = user
 		if t.asksForDevices() || hasAnnotations(pod) {
 			all = append(all, t)
 		}
@@ -116,21 +117,11 @@ func (s *Snapshot) diagnoserOf(pod *corev1.Pod, claims map[types.NamespacedName]
 	t.classesRead = s.Classes != nil
 	t.describeNode()
 	t.listClaims()
-	var events []Event
-	for _, e := range s.Warnings[pod.UID] {
-		events = append(events, eventOf(e, "pod"))
-	}
 	for i, state := range t.Claims {
-		claim := claims[types.NamespacedName{Namespace: pod.Namespace, Name: state.Name}]
-		if claim == nil {
-			continue
-		}
-		t.addClaim(&t.Claims[i], claim)
-		for _, e := range s.Warnings[claim.UID] {
-			events = append(events, eventOf(e, "claim "+claim.Name))
+		if claim := claims[types.NamespacedName{Namespace: pod.Namespace, Name: state.Name}]; claim != nil {
+			t.addClaim(&t.Claims[i], claim)
 		}
 	}
-	t.setEvents(events)
 	t.addDevices(nil, false)
 	return t
 }

@@ -12,14 +12,10 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
-	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
-const (
-	ownClaim  = "give each pod its own claim with a ResourceClaimTemplate, or use the strategy Recreate"
-	askViewer = "for the exact cause, ask someone with the ClusterRole " + reader.ViewerRole + " to run this command"
-)
+const ownClaim = "give each pod its own claim with a ResourceClaimTemplate, or use the strategy Recreate"
 
 // schedulerNoise is the end of the scheduler's message, which only says that evicting pods would not help.
 var schedulerNoise = regexp.MustCompile(`\.? (no new claims to deallocate|still not schedulable|preemption:).*|\.$`)
@@ -37,8 +33,8 @@ func (t *diagnoser) checkAllocation() {
 	case t.pod.Spec.NodeName == "":
 		t.quoteScheduler()
 	case len(t.unallocated()) > 0:
-		t.advise(seeMultus, "the pod names its node",
-			t.explainEvent("FailedNetworkAllocation", "the operator has not allocated its devices"))
+		kind, a := t.explainEvent(Fault, "FailedNetworkAllocation", "the operator has not allocated its devices")
+		t.advise(kind, seeMultus, "the pod names its node", a)
 	}
 }
 
@@ -48,7 +44,7 @@ func (t *diagnoser) checkHolder(state *ClaimState, d *inventory.Device) {
 	isGroup := func(r resourceapi.ResourceClaimConsumerReference) bool { return r.Resource != "pods" }
 	if i := slices.IndexFunc(claim.Status.ReservedFor, isGroup); i >= 0 {
 		group := claim.Status.ReservedFor[i]
-		t.missing(seeGroup, "remove the claim from the PodGroup's spec.resourceClaims, and reference a "+
+		t.missing(Mistake, seeGroup, "remove the claim from the PodGroup's spec.resourceClaims, and reference a "+
 			"ResourceClaimTemplate in each pod's spec.resourceClaims instead",
 			"%s: it is reserved for %s %s, and a network device can only be given to one pod", t.subject(state),
 			advice.Name(strings.TrimSuffix(group.Resource, "s")), advice.Name(group.Name))
@@ -57,7 +53,8 @@ func (t *diagnoser) checkHolder(state *ClaimState, d *inventory.Device) {
 	// Until the node has prepared the claim, any of the pods on that node may get it.
 	isDecided := d.State != inventory.StateAllocated || t.pod.Spec.NodeName != d.Node
 	if holder := d.Use.Pod; isDecided && advice.IsName(holder) && holder != t.pod.Name {
-		t.missing(seeShared, ownClaim+"; to pass the device on now, run: kubectl delete pod -n "+t.pod.Namespace+" "+holder,
+		t.missing(Mistake, seeShared,
+			ownClaim+"; to pass the device on now, run: kubectl delete pod -n "+t.pod.Namespace+" "+holder,
 			"%s: pod %s has its device on %s, and a claim serves one pod at a time", t.subject(state), holder, d.Node)
 	}
 }
@@ -73,6 +70,7 @@ func (t *diagnoser) quoteScheduler() {
 		}
 	}
 	a := explainRefusal(message, "change the requirement of the pod that this message names, or add a node that meets it")
+	kind := Mistake
 	switch {
 	case len(t.pod.Spec.SchedulingGates) > 0:
 		a.Cause = "it has the scheduling gate " + t.pod.Spec.SchedulingGates[0].Name
@@ -80,15 +78,19 @@ func (t *diagnoser) quoteScheduler() {
 	case message == "":
 		a.Cause = "the scheduler " + advice.Name(t.pod.Spec.SchedulerName) + " has not tried it yet"
 		a.Fix = "if this persists, check the pod's schedulerName, and that this scheduler runs"
+		if t.pod.Spec.SchedulerName == corev1.DefaultSchedulerName {
+			kind = Fault
+		}
 	case len(t.nodes) > 0 && t.nodesRead && !slices.ContainsFunc(t.nodes, t.selects):
 		a.Cause = "no node matches its nodeSelector or affinity"
 		a.Fix = "label a node, or recreate the pod without them"
 	case len(t.Unread) > 0 && len(t.fits) == 0 && aboutDevices.MatchString(message):
+		kind = Unknown
 		a.Fix = askViewer
 	case strings.Contains(message, "cannot allocate all claims"):
 		a.Fix = "if the message names another requirement, change it; otherwise the scheduler retries within five minutes"
 	}
-	t.advise(seePending, subject, a)
+	t.advise(kind, seePending, subject, a)
 }
 
 // podCondition returns the zero value if the pod lacks the condition.

@@ -20,12 +20,11 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
-const awaitRetry = "kubelet retries; if that fails too, " + supply.CheckAgent
-
 var (
-	// crunRefusal has the hook's exit code. runcRefusal has the hook's message too, but not its name.
+	// crunRefusal has the hook's exit code. runcRefusal has the hook's message too, which starts with its name.
+	// That of a hook of 0.13 or earlier does not.
 	crunRefusal = regexp.MustCompile(`networkdriver-hook\S* \(exit code: (\d+)\)`)
-	runcRefusal = regexp.MustCompile(`hook.*exit status (\d+).*stderr: (.*(?:claim|is lost).*)`)
+	runcRefusal = regexp.MustCompile(`hook.*exit status (\d+).*stderr: (.*(?:networkdriver-hook|claim|is lost).*)`)
 )
 
 // checkContainers checks that neither the gate nor the agent refuses a container.
@@ -39,7 +38,7 @@ func (t *diagnoser) checkContainers() {
 				a.Cause = "its devices were not in the pod yet"
 				a.Fix = "they are now, so wait until kubelet retries"
 			}
-			t.advise(seeGate, "container "+s.Name+" was refused", a)
+			t.advise(Fault, seeGate, "container "+s.Name+" was refused", a)
 			t.checkAgent()
 			return
 		}
@@ -50,7 +49,7 @@ func (t *diagnoser) checkContainers() {
 func (t *diagnoser) checkEphemeralContainers() {
 	for _, s := range slices.Backward(t.pod.Status.EphemeralContainerStatuses) {
 		if p := problem.Parse(startFailure(s)); p.Reason == problem.ContainerRefused {
-			t.advise(seeCapabilities, "ephemeral container "+s.Name+" was refused", advice.Advice{
+			t.advise(Mistake, seeCapabilities, "ephemeral container "+s.Name+" was refused", advice.Advice{
 				Cause: strconv.Quote(p.Cause),
 				Fix: "it cannot be changed or removed, so start another one with fewer capabilities: " +
 					"kubectl debug --profile=baseline has no NET_ADMIN, and --profile=restricted has no NET_RAW either",
@@ -96,30 +95,35 @@ func startFailure(s corev1.ContainerStatus) string {
 
 func (t *diagnoser) explainContainer(message string) (_ advice.Advice, refused bool) {
 	if m := crunRefusal.FindStringSubmatch(message); m != nil {
-		return explainHook(m[1], "the gate hook has failed, and the runtime has discarded its message"), true
+		return t.explainHook(m[1], "the gate hook has failed, and the runtime has discarded its message"), true
 	}
 	if m := runcRefusal.FindStringSubmatch(message); m != nil {
 		// runc quotes the container's command, and CRI-O quotes runc, so the text may be the tenant's.
-		return explainHook(m[1], fmt.Sprintf("a hook has failed with %q", m[2])), true
+		return t.explainHook(m[1], fmt.Sprintf("a hook has failed with %q", m[2])), true
 	}
 	if p := problem.Parse(message); p.Reason == problem.ContainerRefused {
-		return advice.QuoteParts(p.Cause, p.Fix, awaitRetry), true
+		return advice.QuoteParts(p.Cause, p.Fix, t.awaitRetry()), true
 	}
 	_, devices, _ := strings.Cut(message, "unresolvable CDI devices")
 	if slices.ContainsFunc(t.drivers, func(driver string) bool { return strings.Contains(devices, driver) }) {
 		return advice.Advice{
 			Cause: "the runtime has found no CDI spec for its devices, which exists only while they are in the pod",
-			Fix:   "check that the node's agent runs, and that the runtime reads the agent's directory of CDI specs",
+			Fix: t.asAdministrator(
+				"check that the node's agent runs, and that the runtime reads the agent's directory of CDI specs"),
 		}, true
 	}
 	return advice.Advice{Cause: "kubelet has lost its record of the claim", Fix: "recreate the pod"},
 		strings.Contains(message, "unable to get claim info")
 }
 
+func (t *diagnoser) awaitRetry() string {
+	return "kubelet retries; if that fails too, " + t.asAdministrator(supply.CheckAgent)
+}
+
 // explainHook explains an exit code of the gate hook. message is for a code that has no meaning of its own.
-func explainHook(exitCode, message string) advice.Advice {
+func (t *diagnoser) explainHook(exitCode, message string) advice.Advice {
 	code, _ := strconv.Atoi(exitCode)
-	a := advice.Advice{Fix: awaitRetry}
+	a := advice.Advice{Fix: t.awaitRetry()}
 	switch problem.GateCode(code) {
 	case problem.GateNotAttached:
 		a.Cause = "its devices were not in the pod yet"
@@ -132,7 +136,7 @@ func explainHook(exitCode, message string) advice.Advice {
 		a.Fix = "wait until kubelet restarts the container"
 	default:
 		a.Cause = message
-		a.Fix = supply.CheckAgent
+		a.Fix = t.asAdministrator(supply.CheckAgent)
 	}
 	return a
 }

@@ -21,17 +21,17 @@ func (t *diagnoser) checkNetworks() {
 		n := t.networks[state.Name]
 		switch {
 		case n == nil:
-			t.adviseAs(Mistake, seeCreating, "network "+advice.Name(state.Name), advice.Advice{
+			t.advise(Mistake, seeCreating, "network "+advice.Name(state.Name), advice.Advice{
 				Cause: "there is no " + v2alpha1.NetworkKind + " of this name",
 				Fix:   "create the network, or correct its name and recreate the pod",
 			})
 		case t.namespace != nil && !netpolicy.Selects(n, t.namespace.Labels):
-			t.adviseAs(Mistake, seeCreating, "network "+n.Name, advice.Advice{
+			t.advise(Mistake, seeCreating, "network "+n.Name, advice.Advice{
 				Cause: "claims of namespace " + t.pod.Namespace + " may not join it" + t.selectorOf(n.Name),
 				Fix:   t.admitNamespace(n.Name),
 			})
 		case meta.IsStatusConditionFalse(n.Status.Conditions, v2alpha1.ConditionReady):
-			t.missing(seeCreating, "correct the network"+t.editNetwork(n.Name), "network %s: claims cannot join it: %q",
+			t.missing(Fault, seeCreating, "correct the network"+t.editNetwork(n.Name), "network %s: claims cannot join it: %q",
 				n.Name, meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionReady).Message)
 		}
 	}

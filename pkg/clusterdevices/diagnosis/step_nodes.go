@@ -37,8 +37,8 @@ type obstacle struct {
 	advice.Advice
 	distance distance
 	subject  string
-	// isTaken is true if the node has enough of the devices, but not enough free ones.
-	isTaken bool
+	// kind is [Mistake] for a node that may lack the devices on purpose, because any pod can select such a node.
+	kind Kind
 }
 
 func (t *diagnoser) selects(node *corev1.Node) bool {
@@ -50,7 +50,7 @@ func (t *diagnoser) selects(node *corev1.Node) bool {
 func (t *diagnoser) closed(node *corev1.Node) (o obstacle, found bool) {
 	taint, found := schedulinghelpers.FindMatchingUntoleratedTaint(logr.Discard(), node.Spec.Taints,
 		t.pod.Spec.Tolerations, func(t *corev1.Taint) bool { return t.Effect != corev1.TaintEffectPreferNoSchedule }, true)
-	o = obstacle{subject: "the pod cannot use the devices", distance: nodeTainted, Advice: advice.Advice{
+	o = obstacle{subject: "the pod cannot use the devices", kind: Mistake, distance: nodeTainted, Advice: advice.Advice{
 		Cause: "it does not tolerate the node's taint " + taint.ToString(),
 		Fix:   "add a toleration to the pod, or remove the taint",
 	}}
@@ -69,6 +69,9 @@ func (t *diagnoser) closed(node *corev1.Node) (o obstacle, found bool) {
 		o.Fix = "wait for Cilium's agent; to see its state, run: kubectl get pods -A -o wide -l k8s-app=cilium"
 	case "node-role.kubernetes.io/control-plane":
 		o.distance = controlPlane
+	}
+	if o.distance == nodeDown {
+		o.kind = Fault
 	}
 	return o, found && t.pod.Spec.NodeName == ""
 }
@@ -107,15 +110,15 @@ func (t *diagnoser) checkNodes() {
 			continue
 		case closed && unmet == nil:
 		case closed:
-			if _, lack := t.shortage(unmet, node); lack > poolEmpty {
+			if t.shortage(unmet, node).distance > poolEmpty {
 				continue
 			}
 		case unmet != nil:
+			o = t.shortage(unmet, node)
 			o.subject = t.demandSubject(unmet) + " cannot be met"
-			o.Advice, o.distance = t.shortage(unmet, node)
-			o.isTaken = int64(unmet.Nodes[node.Name].Matching()) >= max(unmet.Count, 1)
 		case tried:
-			o = obstacle{Advice: t.competition(), distance: devicesTaken, subject: "the pod's requests cannot be met together"}
+			o = obstacle{Advice: t.competition(), kind: Mistake, distance: devicesTaken}
+			o.subject = "the pod's requests cannot be met together"
 		case len(t.fits) == maxTrials:
 			continue
 		default:
@@ -145,16 +148,12 @@ func (t *diagnoser) reportObstacles(nodes map[obstacle][]string, unselected []st
 			o.Fix = "let the pod's nodeSelector or affinity allow a node with free devices (" + advice.Some(unselected) +
 				"), or " + o.Fix
 		}
-		kind := Mistake
-		if o.isTaken || o.distance == nodeDown || o.distance == poolEmpty {
-			kind = Fault
-		}
-		t.adviseAs(kind, see, subject, o.Advice)
+		t.advise(o.kind, see, subject, o.Advice)
 	}
 }
 
 // shortage explains why a node does not meet a demand.
-func (t *diagnoser) shortage(d *demand, node *corev1.Node) (advice.Advice, distance) {
+func (t *diagnoser) shortage(d *demand, node *corev1.Node) obstacle {
 	s := d.Nodes[node.Name]
 	needed := int(d.Count)
 	if needed == 0 {
@@ -163,21 +162,22 @@ func (t *diagnoser) shortage(d *demand, node *corev1.Node) (advice.Advice, dista
 	config := t.configs[node.Name]
 	if config != nil && !d.Selector.IsForOtherDriver() {
 		if resize, found := d.Selector.Resize(config, node.Spec.Unschedulable); found {
-			return resize, devicesTaken
+			return obstacle{Advice: resize, kind: Fault, distance: devicesTaken}
 		}
 	}
 	var a advice.Advice
+	kind := Fault
 	switch {
 	case s.Matching() == 0:
 		return t.absence(d, node)
 	case s.Matching() < needed:
 		a.Cause = fmt.Sprintf("it asks for %d devices, but the node has only %d", needed, s.Matching())
+		kind = Mistake
 		if s.PFs {
-			return advice.Advice{
-				Cause: a.Cause + ", because pool " + advice.Some(s.Pools) + " publishes PFs, and a request or a limit " +
-					"takes at most one VF of each",
-				Fix: "use a claim template with one request for each VF, or set publish: VFs in the pool",
-			}, devicesTaken
+			a.Cause += ", because pool " + advice.Some(s.Pools) + " publishes PFs, and a request or a limit " +
+				"takes at most one VF of each"
+			a.Fix = "use a claim template with one request for each VF, or set publish: VFs in the pool"
+			break
 		}
 		a.Fix = fmt.Sprintf("lower the number to %d in %s, and recreate the pod", s.Matching(), t.source(d.claim))
 		if s.Shared {
@@ -206,7 +206,7 @@ func (t *diagnoser) shortage(d *demand, node *corev1.Node) (advice.Advice, dista
 		}
 		a = t.blameRefused(a, s)
 	}
-	return a, devicesTaken
+	return obstacle{Advice: a, kind: kind, distance: devicesTaken}
 }
 
 // competition explains why the allocator fails on a node that has enough devices for each single request.

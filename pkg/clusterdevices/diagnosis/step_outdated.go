@@ -18,11 +18,7 @@ const seeChanges = "networks.md#change-a-network"
 
 // readOutdated reads what a comparison with the pod's networks needs, and makes it.
 func (t *diagnoser) readOutdated(ctx context.Context) {
-	t.compareWithNetworks(outdated.ReadCluster(ctx, t.read, func(what string, err error) {
-		if !slices.ContainsFunc(t.Unread, func(unread string) bool { return strings.HasPrefix(unread, what) }) {
-			t.wasRead(what, err)
-		}
-	}))
+	t.compareWithNetworks(outdated.ReadCluster(ctx, t.read, func(what string, err error) { t.wasRead(what, err) }))
 }
 
 // compareWithNetworks compares the pod's prepared devices with their networks.
@@ -47,15 +43,15 @@ func (t *diagnoser) compareWithNetworks(known outdated.Cluster) {
 			}
 			if use.Network == "" || !t.networksRead {
 				for _, refusal := range outdated.ClassRefusal(device, known) {
-					t.outdated = append(t.outdated,
-						Finding{See: seeChanges, Do: recreate + ", or undo the change", What: "the pod runs, but " + refusal})
+					t.outdated = append(t.outdated, Finding{Kind: Fault, See: seeChanges,
+						Do: recreate + ", or undo the change", What: "the pod runs, but " + refusal})
 				}
 				continue
 			}
 			subject := "network " + advice.Name(use.Network)
 			network := t.networks[use.Network]
 			if network == nil {
-				t.outdated = append(t.outdated, Finding{See: seeChanges,
+				t.outdated = append(t.outdated, Finding{Kind: Fault, See: seeChanges,
 					What: subject + ": it has been deleted; the pod keeps its device, but " + outdated.NoReboot,
 					Do:   "create the network again, or " + recreate + " without it"})
 				continue
@@ -66,7 +62,7 @@ func (t *diagnoser) compareWithNetworks(known outdated.Cluster) {
 				fix = "undo the change, or first change what the pod asks for, and only then " + recreate
 			}
 			if len(differences) > 0 {
-				t.outdated = append(t.outdated, Finding{See: seeChanges, Do: fix,
+				t.outdated = append(t.outdated, Finding{Kind: kindOfDifferences(differences), See: seeChanges, Do: fix,
 					What: subject + " has changed since the pod started: " + strings.Join(differences, "; ")})
 			}
 		}
@@ -74,9 +70,16 @@ func (t *diagnoser) compareWithNetworks(known outdated.Cluster) {
 	slices.SortStableFunc(t.outdated, func(a, b Finding) int { return strings.Compare(a.What, b.What) })
 }
 
+func kindOfDifferences(differences []string) Kind {
+	if slices.ContainsFunc(differences, func(d string) bool { return strings.Contains(d, outdated.NoReboot) }) {
+		return Fault
+	}
+	return Outdated
+}
+
 // checkOutdated reports each setting in which the pod differs from its network.
 func (t *diagnoser) checkOutdated() {
 	for _, f := range t.outdated {
-		t.missing(f.See, f.Do, "%s", f.What)
+		t.add(f)
 	}
 }

@@ -26,7 +26,8 @@ const CheckOperator = "start the operator, or read its log; to find it, run: " +
 // checkRequest checks that the pod asks for devices, in a way from which Kubernetes can make claims.
 func (t *diagnoser) checkRequest() {
 	if _, isStatic := t.pod.Annotations[corev1.MirrorPodAnnotationKey]; isStatic {
-		t.missing(seePending, "make it a DaemonSet", "the pod gets no device, because a static pod cannot have a claim")
+		t.missing(Mistake, seePending, "make it a DaemonSet",
+			"the pod gets no device, because a static pod cannot have a claim")
 		return
 	}
 	for i := range t.Claims {
@@ -39,7 +40,7 @@ func (t *diagnoser) checkRequest() {
 	}
 	t.checkMultusAnnotation()
 	if len(t.Missing) == 0 && len(podaddress.Parse(t.pod)) == 0 {
-		t.missing(seePod, `choose a network from "kubectl ndev list", and recreate the pod with the lines that `+
+		t.missing(Mistake, seePod, `choose a network from "kubectl ndev list", and recreate the pod with the lines that `+
 			`"kubectl ndev describe NETWORK" prints`, "the pod requests no device: it has no claim and no limit for one")
 	}
 }
@@ -50,34 +51,38 @@ func (t *diagnoser) checkClaimExists(state *ClaimState) {
 	create := "create it in namespace " + t.pod.Namespace + ", or recreate the pod with the right name"
 	switch {
 	case claim != nil && claim.DeletionTimestamp != nil && t.pod.Spec.NodeName == "":
-		t.missing(seePending, "delete the pods that still use it, and then create it again",
+		t.missing(Mistake, seePending, "delete the pods that still use it, and then create it again",
 			"%s: ResourceClaim %s is being deleted", subject, claim.Name)
 	case claim != nil:
 	case state.Name != "" && (state.Template != "" || state.PodClaim == limitsClaim):
-		t.missing(seePending, "recreate the pod", "%s: ResourceClaim %s was deleted", subject, state.Name)
+		t.missing(Mistake, seePending, "recreate the pod", "%s: ResourceClaim %s was deleted", subject, state.Name)
 	case state.Name != "":
-		t.missing(seePending, create, "%s: there is no ResourceClaim %s", subject, state.Name)
+		t.missing(Mistake, seePending, create, "%s: there is no ResourceClaim %s", subject, state.Name)
 	case t.noTemplate[state.PodClaim] && t.multusNetwork(state) != "":
-		t.advise(seeMultus, subject,
-			t.explainEvent("FailedNetworkTemplate", "the operator has not created the claim template"))
+		kind, a := t.explainEvent(Mistake, "FailedNetworkTemplate", "the operator has not created the claim template")
+		t.advise(kind, seeMultus, subject, a)
 	case t.noTemplate[state.PodClaim]:
-		t.advise(seePending, subject, t.explainNoTemplate(state.Template, create))
+		kind, a := t.explainNoTemplate(state.Template, create)
+		t.advise(kind, seePending, subject, a)
 	case len(t.noTemplate) == 0: // Otherwise, Kubernetes has stopped at the missing template.
-		a := advice.Advice{
-			Cause: "Kubernetes has not created the claim yet",
-			Fix:   t.withoutEvent("if this persists, check that kube-controller-manager runs"),
-		}
-		if e := t.latest("FailedResourceClaimCreation"); e.Message != "" {
-			a = explainRefusal(e.Message, "correct "+t.source(state)+", or the policy that refuses its claims")
-			if name := t.refusedNetwork(state); name != "" {
-				a = advice.Advice{
-					Cause: "namespace " + t.pod.Namespace + " may not join network " + name + t.selectorOf(name),
-					Fix:   t.admitNamespace(name),
-				}
-			}
-		}
-		t.advise(seePending, subject, a)
+		kind, a := t.explainNoClaim(state)
+		t.advise(kind, seePending, subject, a)
 	}
+}
+
+// explainNoClaim explains why Kubernetes has made no claim from a template that exists.
+func (t *diagnoser) explainNoClaim(state *ClaimState) (Kind, advice.Advice) {
+	if name := t.refusedNetwork(state); name != "" {
+		return Mistake, advice.Advice{
+			Cause: "namespace " + t.pod.Namespace + " may not join network " + name + t.selectorOf(name),
+			Fix:   t.admitNamespace(name),
+		}
+	}
+	if e := t.latest("FailedResourceClaimCreation"); e.Message != "" {
+		return Mistake, explainRefusal(e.Message, "correct "+t.source(state)+", or the policy that refuses its claims")
+	}
+	return t.withoutEvent("Kubernetes has not created the claim yet",
+		"if this persists, "+t.asAdministrator("check that kube-controller-manager runs"))
 }
 
 // refusedNetwork returns a network for which the chart's admission policy refuses the template's claims, or "".
@@ -121,7 +126,7 @@ func (t *diagnoser) checkNodeName() {
 	if len(t.nodes) == 1 {
 		host = cmp.Or(t.nodes[0].Labels[corev1.LabelHostname], host)
 	}
-	t.missing(seePending,
+	t.missing(Mistake, seePending,
 		fmt.Sprintf(`recreate the pod with "nodeSelector: {%s: %s}" in place of nodeName`, corev1.LabelHostname, host),
 		"the pod gets no device, because its nodeName bypasses the scheduler, which allocates devices")
 }
@@ -145,15 +150,16 @@ func (t *diagnoser) checkClasses() {
 				if t.classesRead && len(names) > 0 {
 					fix += "; the classes are: " + advice.Similar(r.Class, names)
 				}
-				t.advise(seePending, t.subject(state), t.explainUngenerated(networkInClassName(r.Class),
-					advice.Advice{Cause: "there is no DeviceClass " + r.Class, Fix: fix}))
+				kind, a := t.explainUngenerated(networkInClassName(r.Class),
+					advice.Advice{Cause: "there is no DeviceClass " + r.Class, Fix: fix})
+				t.advise(kind, seePending, t.subject(state), a)
 			}
 		}
 	}
 	nodes := t.candidates()
 	for _, d := range t.demands {
 		if i := slices.IndexFunc(nodes, func(n *corev1.Node) bool { return d.Nodes[n.Name].Err != nil }); i >= 0 {
-			t.missing(seePending, t.correctSelector(d)+`; if only some devices have an `+
+			t.missing(Mistake, seePending, t.correctSelector(d)+`; if only some devices have an `+
 				`attribute, first test "NAME" in device.attributes["DRIVER"]`,
 				"%s: a selector fails for %q", t.demandSubject(d), d.Nodes[nodes[i].Name].Err)
 		}
@@ -163,7 +169,7 @@ func (t *diagnoser) checkClasses() {
 // checkUnknownLimit explains a limit that no class provides.
 func (t *diagnoser) checkUnknownLimit(l limit) {
 	if class, implicit := strings.CutPrefix(l.resource, resourceapi.ResourceDeviceClassPrefix); implicit {
-		t.missing(seePending, "create the class, or recreate the pod with the right limit",
+		t.missing(Mistake, seePending, "create the class, or recreate the pod with the right limit",
 			"limit %s: there is no DeviceClass %s", l.resource, class)
 		return
 	}
@@ -176,7 +182,7 @@ func (t *diagnoser) checkUnknownLimit(l limit) {
 		if name := class.Spec.ExtendedResourceName; name != nil {
 			known = append(known, *name)
 		} else if t.isClassOf(class, network) {
-			t.missing(seePending, `recreate the pod with the lines that "kubectl ndev describe `+network+`" prints`,
+			t.missing(Mistake, seePending, `recreate the pod with the lines that "kubectl ndev describe `+network+`" prints`,
 				"limit %s: DeviceClass %s has no extendedResourceName, which needs Kubernetes 1.36", l.resource, class.Name)
 			return
 		}
@@ -194,7 +200,8 @@ func (t *diagnoser) checkUnknownLimit(l limit) {
 	if len(known) > 0 {
 		fix = "recreate the pod with a limit that exists (" + advice.Similar(l.resource, known) + "), or " + fix
 	}
-	t.advise(seePending, "limit "+l.resource, t.explainUngenerated(network, advice.Advice{Cause: cause, Fix: fix}))
+	kind, a := t.explainUngenerated(network, advice.Advice{Cause: cause, Fix: fix})
+	t.advise(kind, seePending, "limit "+l.resource, a)
 }
 
 // multusNetwork returns the element of the pod's Multus annotation for which the webhook has added a claim, or "".

@@ -29,14 +29,18 @@ func (t *diagnoser) checkSearch() {
 		return !t.counted || match[1] != "" && n.Name != match[1] || match[1] == "" && t.unmetOn(n.Name) == nil
 	})
 	if len(nodes) == 0 {
-		t.missing(seeScheduler, "set publish: PFs in the pools of the pod's VFs; "+askViewer, subject+"%s",
-			cmp.Or(advice.Name(match[1]), "a node"))
+		kind := Mistake
+		if !t.counted {
+			kind = Unknown
+		}
+		t.missing(kind, seeScheduler, t.asAdministrator("set publish: PFs in the pools of the pod's VFs")+"; "+askViewer,
+			subject+"%s", cmp.Or(advice.Name(match[1]), "a node"))
 		return
 	}
 	node := nodes[0]
 	a := t.competition()
 	if unmet := t.unmetOn(node.Name); unmet != nil {
-		a, _ = t.shortage(unmet, node)
+		a = t.shortage(unmet, node).Advice
 		a.Cause = "it lacks " + t.wantedOf(unmet) + ": " + a.Cause
 	}
 	var pools []string
@@ -49,7 +53,7 @@ func (t *diagnoser) checkSearch() {
 		prevention = "set publish: PFs in the pools " + advice.Some(pools)
 	}
 	a.Fix = prevention + "; until then, run: kubectl cordon " + node.Name + "; or " + a.Fix
-	t.advise(seeScheduler, subject+node.Name, a)
+	t.advise(Mistake, seeScheduler, subject+node.Name, a) // Any tenant can write requests that take so long.
 }
 
 // wantedOf names the pools that serve a demand on any node, or else the demand.
@@ -76,10 +80,11 @@ func (t *diagnoser) checkAutoscaler() {
 	switch {
 	case len(t.Missing) == 0:
 	case aboutDevices.MatchString(t.latest("NotTriggerScaleUp").Message):
-		t.missing(seeAutoscaler, "keep one node in each node group that has the devices, and request them with a claim "+
-			"template", "the Cluster Autoscaler adds no node: it learns the devices of a group only from the group's nodes")
+		t.missing(Mistake, seeAutoscaler,
+			"keep one node in each node group that has the devices, and request them with a claim template",
+			"the Cluster Autoscaler adds no node: it learns the devices of a group only from the group's nodes")
 	case slices.ContainsFunc(t.nodes, isKarpenters):
-		t.missing(seeAutoscaler, "add a node with the devices yourself",
+		t.missing(Mistake, seeAutoscaler, "add a node with the devices yourself",
 			"Karpenter adds no node: by default, it ignores claims, and it does not know the driver's limits")
 	}
 }

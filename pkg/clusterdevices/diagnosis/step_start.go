@@ -58,27 +58,20 @@ func (t *diagnoser) latest(reasons ...string) Event {
 	return Event{}
 }
 
-// explainEvent explains the newest event of the operator with the reason. silence is the cause if there is none.
-func (t *diagnoser) explainEvent(reason, silence string) advice.Advice {
+// explainEvent explains the newest event of the operator with the reason, which is of that kind. silence is the cause
+// if there is none.
+func (t *diagnoser) explainEvent(kind Kind, reason, silence string) (Kind, advice.Advice) {
 	if e := t.latest(reason); e.Message != "" {
-		return explainRefusal(e.Message, removeCause)
+		return kind, explainRefusal(e.Message, removeCause)
 	}
-	return advice.Advice{Cause: silence, Fix: t.withoutEvent(CheckOperator)}
-}
-
-// withoutEvent returns a fix that rests on the absence of an event, unless the caller may not read events.
-func (t *diagnoser) withoutEvent(fix string) string {
-	if t.eventsUnread {
-		return askViewer
-	}
-	return fix
+	return t.withoutEvent(silence, t.asAdministrator(CheckOperator))
 }
 
 // checkAgent adds a finding if the agent of the pod's node cannot handle claims, and reports whether it has.
 func (t *diagnoser) checkAgent() bool {
 	a, found := supply.AgentOutage(t.configs[t.pod.Spec.NodeName])
 	if found && t.configsRead {
-		t.advise(seeAgent, "node "+t.pod.Spec.NodeName, a)
+		t.advise(Fault, seeAgent, "node "+t.pod.Spec.NodeName, a)
 	}
 	return found && t.configsRead
 }
@@ -97,11 +90,21 @@ func (t *diagnoser) checkPrepare() {
 		case e.Message != "":
 			t.quoteEvent(state, e)
 		default:
-			t.missing(seeCreating, t.withoutEvent("wait a minute; if no event appears, check that kubelet runs on the node"),
-				"%s has not prepared the pod's devices yet", t.pod.Spec.NodeName)
+			t.checkUnprepared()
 		}
 		return
 	}
+}
+
+// checkUnprepared explains a device for which kubelet has reported nothing, or not since its last event expired.
+func (t *diagnoser) checkUnprepared() {
+	t.checkNetworks()
+	if len(t.Missing) > 0 {
+		return
+	}
+	kind, a := t.withoutEvent(t.pod.Spec.NodeName+" has not prepared the pod's devices yet",
+		"wait two minutes; if no event appears, "+t.asAdministrator("check that kubelet runs on the node"))
+	t.missing(kind, seeCreating, a.Fix, "%s", a.Cause)
 }
 
 // checkAttach checks that each prepared device is in the pod.
@@ -120,7 +123,8 @@ func (t *diagnoser) checkFailed(state *ClaimState, d *inventory.Device) {
 	if p := problem.Parse(d.Use.Message); d.State == "Failed" && p.Reason != problem.OtherDeviceFailed {
 		t.checkLink(d)
 		if len(t.Missing) == 0 {
-			t.adviseAs(kindOfProblem(p), seeNotUp, "the agent on "+d.Node+" cannot attach the device", t.explain(state, p))
+			t.noteAwaited(p.Reason)
+			t.advise(kindOfProblem(p), seeNotUp, "the agent on "+d.Node+" cannot attach the device", t.explain(state, p))
 		}
 	}
 }
@@ -148,18 +152,17 @@ func (t *diagnoser) checkWaiting(state *ClaimState, d *inventory.Device) {
 			return
 		}
 	}
-	a := advice.Advice{
-		Cause: "its status is " + strconv.Quote(p.Cause),
-		Fix:   t.withoutEvent("wait a minute, and run this command again"),
-	}
+	kind, a := t.withoutEvent("its status is "+strconv.Quote(p.Cause), "wait a minute, and run this command again")
 	if n := t.networks[d.Use.Network]; n != nil && n.Spec.DHCP != nil {
 		a.Cause += "; the pod starts only after a DHCP server has answered"
 		a.Fix = "if this persists, check that a DHCP server serves the network " + n.Name
+		t.noteAwaited(problem.NoDHCPServer)
 	} else if n != nil && n.Spec.SLAAC != nil {
 		a.Cause += "; the pod starts only after an IPv6 router has answered"
 		a.Fix = "if this persists, check that a router sends advertisements in the network " + n.Name
+		t.noteAwaited(problem.NoRouter)
 	}
-	t.advise(seeCreating, deviceSubject(d), a)
+	t.advise(kind, seeCreating, deviceSubject(d), a)
 }
 
 // checkFailedStart reports why the sandbox or a container of a prepared device has not started.
@@ -205,7 +208,6 @@ func (t *diagnoser) otherDriver(message string) string {
 
 // quoteEvent reports the last failed attempt to start the pod. state is its claim, unless the event names another.
 func (t *diagnoser) quoteEvent(state *ClaimState, e Event) {
-	defer t.dateFindings(len(t.Missing), e)
 	for i, other := range t.Claims {
 		if strings.Contains(e.Message, "ResourceClaim "+other.Name+":") {
 			state = &t.Claims[i]
@@ -213,39 +215,72 @@ func (t *diagnoser) quoteEvent(state *ClaimState, e Event) {
 	}
 	p := problem.Parse(e.Message)
 	a := t.explain(state, p)
+	f := Finding{Kind: kindOfRefusal(e, p), See: seeCreating, Seen: e.Last}
 	switch other := t.otherDriver(e.Message); {
 	case other != "":
-		a = advice.Advice{Cause: strconv.Quote(p.Cause), Fix: "check the driver " + other + " on the node"}
+		a = advice.Advice{Cause: strconv.Quote(p.Cause), Fix: t.asAdministrator("check the driver " + other + " on the node")}
 	case t.isResolved(p):
-		t.missing(seeCreating, "wait up to 90 seconds, or run: kubectl annotate --overwrite pod -n "+t.pod.Namespace+" "+
-			t.pod.Name+" retry=$RANDOM", "the cause of the last failure is gone, and kubelet has not tried again yet")
+		f.What = "the cause of the last failure is gone, and kubelet has not tried again yet"
+		f.Do = "wait up to 90 seconds, or run: kubectl annotate --overwrite pod -n " + t.pod.Namespace + " " + t.pod.Name +
+			" retry=$RANDOM"
+		t.add(f)
 		return
 	case e.Reason == "FailedMount" || e.Reason == "FailedAttachVolume":
 		a = advice.Advice{Cause: strconv.Quote(e.Message), Fix: "provide the volume; kubelet prepares the devices after it"}
 	case e.Reason == "NetworkNotReady" || e.Reason == failedSandbox && !p.FromAgent:
-		a = advice.Advice{Cause: strconv.Quote(e.Message), Fix: "check the node's container runtime and its primary CNI plugin"}
+		a.Cause = strconv.Quote(e.Message)
+		a.Fix = t.asAdministrator("check the node's container runtime and its primary CNI plugin")
+	case isUnauthorized(p):
+		a.Cause += "; the API server rejects the agent's token"
+		a.Fix = t.asAdministrator("delete the agent's pod on that node, so that the next one gets a new token; " +
+			supply.FindAgent)
+		f.IsAgentLockedOut = true
 	}
-	t.adviseAs(kindOfRefusal(e, p), seeCreating, "the pod could not start on "+t.pod.Spec.NodeName, a)
+	f.What = "the pod could not start on " + t.pod.Spec.NodeName + ": " + a.Cause
+	f.Do = a.Fix
+	t.noteAwaited(p.Reason)
+	t.add(f)
+}
+
+// isUnauthorized reports whether kubelet's message ends with the API server's answer to an invalid token.
+func isUnauthorized(p problem.Problem) bool {
+	return p.Reason == problem.Failed && strings.HasSuffix(p.Cause, ": "+string(metav1.StatusReasonUnauthorized))
 }
 
 // checkTermination handles a pod that will not start any more. Its claims may be gone for that reason alone.
 func (t *diagnoser) checkTermination() {
 	switch status := t.pod.Status; {
 	case t.pod.DeletionTimestamp != nil:
-		for state, d := range t.devices {
-			t.checkLink(d) // It may have evicted the pod.
-			if d.Use.Pod == t.pod.Name && !t.checkAgent() && d.State == "Failed" {
-				t.advise(seeTerminating, deviceSubject(d), t.explain(state, problem.Parse(d.Use.Message)))
-			}
-		}
-		t.missing(seeTerminating, "wait until its containers have stopped and the agent has released its devices",
-			"the pod is being deleted")
+		t.checkDeletion()
 	case status.Phase == corev1.PodSucceeded || status.Phase == corev1.PodFailed:
 		if strings.HasPrefix(status.Reason, "OutOf") && len(t.limits) > 0 { // Kubelet has refused a limit.
 			t.checkNodeName()
 		}
 		t.checkContainers()
-		t.missing("", "recreate the pod to run it again", "the pod has terminated, so it has no devices: %s",
+		t.missing(Mistake, "", "recreate the pod to run it again", "the pod has terminated, so it has no devices: %s",
 			advice.Name(cmp.Or(status.Message, string(status.Phase))))
 	}
+}
+
+// checkDeletion says what a deleted pod still waits for.
+func (t *diagnoser) checkDeletion() {
+	hasDevice := false
+	for state, d := range t.devices {
+		t.checkLink(d) // It may have evicted the pod.
+		if d.Use.Pod != t.pod.Name {
+			continue
+		}
+		hasDevice = hasDevice || inventory.IsPrepared(d.Use)
+		if !t.checkAgent() && d.State == "Failed" {
+			t.advise(Fault, seeTerminating, deviceSubject(d), t.explain(state, problem.Parse(d.Use.Message)))
+		}
+	}
+	if len(t.pod.Finalizers) > 0 && !hasDevice {
+		t.missing(Mistake, seeTerminating, "check the program that owns the finalizer, which has to remove it",
+			"the pod is being deleted and has no device of the driver any more, but it has the finalizer %s",
+			advice.Name(t.pod.Finalizers[0]))
+		return
+	}
+	t.missing(Fault, seeTerminating, "wait until its containers have stopped and the agent has released its devices",
+		"the pod is being deleted")
 }

@@ -5,12 +5,13 @@ package diagnosis
 
 import (
 	"cmp"
-	"regexp"
+	"fmt"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
@@ -27,9 +28,6 @@ import (
 const (
 	conditionHealthy         = "Healthy"
 	conditionUniqueAddresses = "UniqueAddresses"
-	reasonLeaseNotApplied    = "LeaseNotApplied"
-	reasonNoHostAddress      = "NoHostAddress"
-	reasonNotReachable       = "NotReachableFromNode"
 
 	seeGateway   = "operate/no-traffic.md#the-gateway-does-not-answer"
 	seeOverlap   = "networks/cluster-traffic.md#a-subnet-that-overlaps-the-cluster"
@@ -58,50 +56,64 @@ func (t *diagnoser) checkTraffic() {
 }
 
 func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
-	see := seeHealth
-	fix := readAgentLog
-	switch p.Name {
-	case netpolicy.ConditionPolicyEnforced:
-		see = seePolicy
-		fix = "read the policies' events: kubectl describe multi-networkpolicies -n " + t.pod.Namespace
-	case claimdevices.ConditionFramesDropped:
-		if p.Value == traffic.ReasonGatewaySilent {
-			see = seeGateway
-			fix = "check the router, and that the switches carry the pod's VLAN to it"
-			if advice.IsName(d.Use.Network) {
-				fix += "; to tell these apart, run: " + wiringCommand(d.Use.Network, t.pod.Namespace)
-			}
-		}
-		if cause := traffic.ParseCause(p.Value); cause != 0 {
-			t.advise(seeDrops, deviceSubject(d)+" reports "+p.Value, quoteDrops(p.Message, cause))
-			return
-		}
-	case conditionUniqueAddresses:
-		see = seeDuplicate
-	case conditionHealthy:
-		if p.Value == netpolicy.ReasonRulesOutdated { // The device has no fault, and the agent retries.
-			break
-		}
-		if p.Value == claimdevices.ReasonClusterOverlap {
-			see = seeOverlap
-			fix = clusterranges.OverlapFix
-			break
-		}
-		switch p.Value {
-		case "LeaseLost":
-			see = seeLease
-		case claimdevices.ReasonAddressLost, claimdevices.ReasonRouteLost, claimdevices.ReasonInterfaceDown:
-			see = seeInsidePod
-		}
-		fix = "recreate the pod to get another device"
-		if i := slices.IndexFunc(d.Problems, func(p inventory.Problem) bool { return p.Kind == "taint" }); i >= 0 {
-			fix = supply.ExplainTaint(d.Problems[i].Name, cmp.Or(d.PF, d.HostInterface)).Fix
-		} else if problem.Parse(p.Message).Fix != "" { // Another port of a bridge would have the same problem.
-			fix = removeCause
-		}
+	subject := deviceSubject(d) + " reports " + p.Value
+	if cause := traffic.ParseCause(p.Value); cause != 0 && p.Name == claimdevices.ConditionFramesDropped {
+		t.advise(Mistake, seeDrops, subject, quoteDrops(p.Message, cause))
+		return
 	}
-	t.adviseAs(t.kindOfCondition(d, p), see, deviceSubject(d)+" reports "+p.Value,
-		advice.Quote(p.Message, fix, t.commandsForNIC(d)...))
+	see, fix := t.adviceForCondition(d, p)
+	t.advise(t.kindOfCondition(d, p), see, subject, advice.Quote(p.Message, fix, t.commandsForNIC(d)...))
+}
+
+// adviceForCondition returns the section of the documentation, and the fix if the message has no known one.
+func (t *diagnoser) adviceForCondition(d *inventory.Device, p inventory.Problem) (see, fix string) {
+	fix = t.asAdministrator(readAgentLog)
+	_, ownFix := problem.Split(p.Message)
+	if ownFix != "" { // A general fix must not replace the agent's.
+		fix = removeCause
+	}
+	switch {
+	case p.Name == netpolicy.ConditionPolicyEnforced:
+		return seePolicy, "read the policies' events: kubectl describe multi-networkpolicies -n " + t.pod.Namespace
+	case p.Name == conditionUniqueAddresses:
+		return seeDuplicate, fix
+	case p.Value == traffic.ReasonGatewaySilent:
+		return seeGateway, t.checkRouter(d.Use)
+	case p.Value == claimdevices.ReasonClusterOverlap:
+		return seeOverlap, clusterranges.OverlapFix
+	case p.Name != conditionHealthy || p.Effect == string(metav1.ConditionTrue): // The device itself has no fault.
+		return sectionOf(p.Value), fix
+	}
+	if i := slices.IndexFunc(d.Problems, func(p inventory.Problem) bool { return p.Kind == "taint" }); i >= 0 {
+		fix = supply.ExplainTaint(d.Problems[i].Name, cmp.Or(d.PF, d.HostInterface)).Fix
+	} else if ownFix == "" {
+		fix = "recreate the pod to get another device"
+	}
+	return sectionOf(p.Value), fix
+}
+
+// sectionOf returns the section of the documentation for a reason of the condition Healthy.
+func sectionOf(reason string) string {
+	switch reason {
+	case "LeaseLost", claimdevices.ReasonLeaseNotApplied:
+		return seeLease
+	case claimdevices.ReasonAddressLost, claimdevices.ReasonRouteLost, claimdevices.ReasonInterfaceDown:
+		return seeInsidePod
+	}
+	return seeHealth
+}
+
+// checkRouter returns the fix for a silent gateway. No probe tells a dead router from one in another VLAN, because the
+// other nodes answer in both cases.
+func (t *diagnoser) checkRouter(use *inventory.Use) string {
+	fix := "check that the router runs, and that it expects untagged frames, as the pod sends them"
+	if use.VLAN != 0 {
+		fix = fmt.Sprintf("check that the router runs, and that it has an interface in VLAN %d, which the pod uses", use.VLAN)
+	}
+	if advice.IsName(use.Network) {
+		fix += "; to rule out the switches, " + t.testWiring(use.Network, t.pod.Namespace)
+	}
+	return fix
 }
 
 // quoteDrops trusts a suggestion that consists of the fixes of causes, because a message can describe several.
@@ -123,89 +135,30 @@ func (t *diagnoser) checkRisks() {
 	gate := corev1.PodReadinessGate{ConditionType: multus.NetworkStatusGate}
 	if t.pod.Status.Phase == corev1.PodRunning && slices.Contains(t.pod.Spec.ReadinessGates, gate) &&
 		t.podCondition(gate.ConditionType).Status != corev1.ConditionTrue {
-		known := len(t.Missing)
-		t.missing(seeMultus, CheckOperator, "the pod is not Ready until the operator has written its network-status")
-		t.classifyFindings(known, Fault)
-	}
-	// The agent sends no event when one of these ends.
-	for _, reason := range []string{
-		"NotBridgeable", "AddressNotKept", "RouteNotOffered", reasonNoHostAddress, "NUMAMisaligned",
-		reasonLeaseNotApplied, reasonNotReachable,
-	} {
-		if e := t.latest(reason); e.Message != "" && !t.contradicts(e) {
-			p := problem.Parse(e.Message)
-			known := len(t.Missing)
-			t.adviseAs(kindOfRisk(e), "", "an event reports "+reason,
-				advice.QuoteParts(p.Cause, p.Fix, "correct the claim, and recreate the pod"))
-			t.dateFindings(known, e)
-		}
+		t.missing(Fault, seeMultus, t.asAdministrator(CheckOperator),
+			"the pod is not Ready until the operator has written its network-status")
 	}
 	for state, d := range t.devices {
 		if len(state.Containers) == 0 {
-			t.missing(seeNever, "list it under resources.claims of the containers that need the device",
+			t.missing(Mistake, seeNever, "list it under resources.claims of the containers that need the device",
 				"claim %s: no container lists it, so containers can start without the device", state.PodClaim)
 		}
-		t.checkForeignParameters(state)
+		if !hasCause || inventory.IsPrepared(d.Use) { // Otherwise the agent may have refused the claim for them.
+			t.checkForeignParameters(state)
+		}
 		if t.checkAgent() || hasCause && !isReady(d) { // The rest may be why the device is not in the pod.
 			continue
 		}
 		if slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Kind == "slice" }) {
-			t.missing(seeNoDevices, "check the agent, and the pool in: kubectl describe ndnc "+d.Node,
+			t.missing(Fault, seeNoDevices, "check the agent, and the pool in: kubectl describe ndnc "+d.Node,
 				"%s: the node no longer publishes its device", deviceSubject(d))
 		}
 		if t.Node != nil && meta.IsStatusConditionFalse(t.Node.Conditions, v2alpha1.ConditionContainerGate) {
 			message := meta.FindStatusCondition(t.Node.Conditions, v2alpha1.ConditionContainerGate).Message
-			t.advise(seeGate, "node "+d.Node, advice.Split(message, "restart the agent's pod, which installs the hook"))
+			t.advise(Fault, seeGate, "node "+d.Node,
+				advice.Split(message, "restart the agent's pod, which installs the hook"))
 		}
 	}
-}
-
-// dateFindings notes that the findings from an index on rest on the event.
-func (t *diagnoser) dateFindings(from int, e Event) {
-	for i := from; i < len(t.Missing); i++ {
-		t.Missing[i].Seen = e.Last
-	}
-}
-
-var unroutedAddress = regexp.MustCompile(`the node does not route ([0-9a-f.:]*[0-9a-f])[: ]`)
-
-// contradicts reports whether the claims show that the cause of an event is gone.
-func (t *diagnoser) contradicts(e Event) bool {
-	var hasAddresses, hasAddress, hasDuplicate bool
-	unrouted := unroutedAddress.FindStringSubmatch(e.Message)
-	for _, d := range t.devices {
-		for _, address := range slices.Concat(d.Use.Addresses, d.Use.Learned) {
-			hasAddresses = true
-			hasAddress = hasAddress || unrouted != nil && strings.HasPrefix(address, unrouted[1]+"/")
-		}
-		hasDuplicate = hasDuplicate || slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool {
-			return p.Name == conditionUniqueAddresses
-		})
-	}
-	switch {
-	case e.Reason == reasonLeaseNotApplied:
-		return t.allHealthy()
-	case unrouted == nil || !hasAddresses:
-		return false
-	}
-	return !hasAddress || !hasDuplicate && strings.Contains(e.Message, traffic.AddressInUse)
-}
-
-// allHealthy reports whether the claims have the condition Healthy, and always without a remark.
-func (t *diagnoser) allHealthy() (found bool) {
-	for _, claim := range t.claims {
-		if claim == nil {
-			continue
-		}
-		for _, d := range claim.Status.Devices {
-			c := meta.FindStatusCondition(d.Conditions, conditionHealthy)
-			if c != nil && c.Reason != conditionHealthy {
-				return false
-			}
-			found = found || c != nil
-		}
-	}
-	return found
 }
 
 // checkForeignParameters looks for parameters for a driver that has no device in the claim.
@@ -214,10 +167,9 @@ func (t *diagnoser) checkForeignParameters(state *ClaimState) {
 		return // They may be for an alternative that the scheduler did not choose.
 	}
 	for _, p := range state.Parameters {
-		isReported := slices.ContainsFunc(t.Missing, func(f Finding) bool { return strings.Contains(f.What, p.Driver) })
-		if p.Source == sourceClaim && !isReported &&
+		if p.Source == sourceClaim &&
 			!slices.ContainsFunc(state.Devices, func(d inventory.Device) bool { return d.Driver == p.Driver }) {
-			t.missing("", "correct the driver's name in "+t.source(state)+", and recreate the pod",
+			t.missing(Mistake, "", "correct the driver's name in "+t.source(state)+", and recreate the pod",
 				"%s: its parameters for the driver %q are ignored, because it has no device of that driver",
 				t.subject(state), p.Driver)
 		}

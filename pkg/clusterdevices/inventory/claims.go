@@ -21,8 +21,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
-// reasonBondDegraded marks a failed member whose bond still works.
-const reasonBondDegraded = "BondDegraded"
+// conditionHealthy is also the reason of that condition while nothing is wrong.
+const conditionHealthy = "Healthy"
 
 // readUses returns how claims use the given drivers' devices, in one namespace or, if namespace is empty, in all.
 func readUses(ctx context.Context, read *reader.Reader, namespace string, drivers []string) (map[Key]*Use, error) {
@@ -91,23 +91,15 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 		if c.Type == claimdevices.ConditionDNSServers {
 			u.DNSServers = valuesIn(c.Message, netip.ParseAddr)
 		}
-		if c.Type == claimdevices.ConditionFramesDropped {
-			u.readDrops(c)
-			continue
-		}
-		if c.Type == claimdevices.ConditionSpoofingPossible || c.Reason == netpolicy.ReasonBypassable ||
-			c.Reason == netpolicy.ReasonEnforced && strings.Contains(c.Message, netpolicy.IsolatedBy) {
+		switch {
+		case isNote(c):
 			u.Notes = append(u.Notes, Note{intern(c.Type), intern(c.Reason), intern(c.Message)})
-			continue
+		case isProblem(c):
+			u.problems = append(u.problems, Problem{
+				Kind: "condition", Name: c.Type, Value: c.Reason, Effect: string(c.Status), Message: c.Message,
+				Since: c.LastTransitionTime,
+			})
 		}
-		isWell := c.Status == metav1.ConditionTrue && c.Reason != reasonBondDegraded &&
-			c.Reason != netpolicy.ReasonRulesOutdated && c.Reason != claimdevices.ReasonClusterOverlap
-		if isWell || c.Type == conditionReady && slices.Contains(transientReasons, c.Reason) {
-			continue
-		}
-		u.problems = append(u.problems, Problem{
-			Kind: "condition", Name: c.Type, Value: c.Reason, Effect: string(c.Status), Message: c.Message, Since: c.LastTransitionTime,
-		})
 	}
 	if u.state == claimdevices.ReasonNotPrepared {
 		u.state = StateAllocated
@@ -126,24 +118,30 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 	return string(r.PodUID)
 }
 
-// readDrops takes the condition FramesDropped apart. A limit's drops are its normal work, and no problem.
-func (u *Use) readDrops(c metav1.Condition) {
-	report := func(reason, message string) {
-		u.problems = append(u.problems, Problem{
-			Kind: "condition", Name: c.Type, Value: reason, Effect: string(c.Status), Message: message,
-			Since: c.LastTransitionTime,
-		})
+// isNote reports whether a condition only informs. The drops of a limit, for example, are its normal work.
+func isNote(c metav1.Condition) bool {
+	switch c.Reason {
+	case netpolicy.ReasonBypassable:
+		return true
+	case netpolicy.ReasonEnforced:
+		return strings.Contains(c.Message, netpolicy.IsolatedBy) // Otherwise the note would name no policy.
 	}
-	notices, rest := traffic.CutNotices(c.Message)
-	if rest != "" || notices == (traffic.Notices{}) {
-		report(c.Reason, rest)
+	return c.Type == claimdevices.ConditionSpoofingPossible || claimdevices.WeightOf(c.Reason) == claimdevices.Note ||
+		c.Type == claimdevices.ConditionFramesDropped && traffic.ParseCause(c.Reason).IsIntended()
+}
+
+// isProblem goes by a condition's status and reason alone. Healthy stays true for a fault under which traffic passes.
+func isProblem(c metav1.Condition) bool {
+	isTrue := c.Status == metav1.ConditionTrue
+	switch c.Type {
+	case claimdevices.ConditionFramesDropped:
+		return true
+	case conditionHealthy:
+		return !isTrue || c.Reason != conditionHealthy
+	case conditionReady:
+		return !isTrue && !slices.Contains(transientReasons, c.Reason)
 	}
-	if gateway := (traffic.Notices{SilentGateway: notices.SilentGateway}); gateway.Reason() != "" {
-		report(gateway.Reason(), gateway.String())
-	}
-	if limits := (traffic.Notices{Egress: notices.Egress, Ingress: notices.Ingress}); limits.Reason() != "" {
-		u.Notes = append(u.Notes, Note{intern(c.Type), limits.Reason(), limits.String()})
-	}
+	return !isTrue
 }
 
 // valuesIn returns the words of a message that parse accepts. Whoever may write a claim's status chooses the message.

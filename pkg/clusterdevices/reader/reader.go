@@ -263,12 +263,6 @@ func (r *Reader) Events(ctx context.Context, namespace string, uid kubetypes.UID
 	return each(ctx, "Events", where, r.Kube.CoreV1().Events(namespace).List, visit)
 }
 
-// Warnings visits the events of that type in a namespace.
-func (r *Reader) Warnings(ctx context.Context, namespace string, visit func(*corev1.Event)) error {
-	where := fields.Set{"type": corev1.EventTypeWarning}
-	return each(ctx, "Events", where, r.Kube.CoreV1().Events(namespace).List, visit)
-}
-
 // Explain wraps an API error with the operation that failed and, if known, the fix.
 func Explain(attempt string, err error) error {
 	switch {

@@ -24,7 +24,10 @@ import (
 // The advice in this file does not name its node, so that callers can group the nodes that have the same trouble.
 
 // CheckAgent is the fix for an agent that does not answer. The agent may run inside Cilium's.
-const CheckAgent = "start the node's agent, or read its log; to find it, run: " +
+const CheckAgent = "start the node's agent, or read its log; " + FindAgent
+
+// FindAgent ends a fix that concerns an agent's pod.
+const FindAgent = "to find it, run: " +
 	"kubectl get pods -A -o wide -l 'app.kubernetes.io/name in (cilium-network-driver,cilium-agent)'"
 
 // NoSlices is the trouble of a node whose agent has crashed. Kubelet deletes its slices before its status changes.
@@ -38,6 +41,13 @@ func EditConfig(config *v2alpha1.CiliumNetworkDriverNodeConfig) string {
 		return editAdvice(config, "ndcc", source)
 	}
 	return editAdvice(config, "ndnc", config.Name)
+}
+
+// NotInEffect explains a ClusterConfig whose condition Ready is not true, and has that message.
+func NotInEffect(c *v2alpha1.CiliumNetworkDriverClusterConfig, message string) advice.Advice {
+	a := advice.Split(message, "correct the config: "+EditClusterConfig(c))
+	a.Cause = "ClusterConfig " + c.Name + " is not in effect: " + a.Cause
+	return a
 }
 
 // Advise adds the fix to a verdict on a node. It returns the zero value for a node that serves.
@@ -107,9 +117,12 @@ func (s Selector) Resize(config *v2alpha1.CiliumNetworkDriverNodeConfig, cordone
 		for _, pool := range wishes.Pools(config) {
 			port := poolfilter.Port{Manager: devicekind.SRIOV, NIC: pf.Name}
 			if pf.State == v2alpha1.PFWaiting && serving.Draws(pool)(port) && s.MayUse(pool) {
-				// A fix that the message has already belongs to another wait of the PF, such as its MTU's.
-				return advice.Split(problem.Sprintf("%s", pf.Message).
-					Fix("stop the users of its VFs, or restore vfCount: %s", EditConfig(config)), ""), true
+				fix := "stop the users of its VFs, or restore vfCount: " + EditConfig(config)
+				a := advice.Split(pf.Message, fix)
+				if a.Fix != fix { // That one belongs to another wait of the PF, such as its MTU's.
+					a.Fix += "; " + fix
+				}
+				return a, true
 			}
 		}
 	}

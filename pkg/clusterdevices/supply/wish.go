@@ -40,6 +40,13 @@ func AdviseFor(n *v2alpha1.CiliumNetworkDriverNetwork, config *v2alpha1.CiliumNe
 
 // NotConfigured is the trouble of a network whose wish is missing on a node that it may select.
 func NotConfigured(n *v2alpha1.CiliumNetworkDriverNetwork) advice.Advice {
+	if n.Status.ObservedGeneration == n.Generation && serving.HasNoNodes(n.Status.Conditions) {
+		return advice.Advice{
+			Cause: "the operator has found no node for network " + n.Name,
+			Fix: "add or label a node that has the NIC, or correct spec.device.nodeSelector; " +
+				`"kubectl get ciliumnodes --show-labels" lists the nodes that the operator sees`,
+		}
+	}
 	return advice.Advice{
 		Cause: "the operator has not configured a node for network " + n.Name,
 		Fix: `check that the operator runs, and that "kubectl get ciliumnodes --show-labels" has a node that ` +

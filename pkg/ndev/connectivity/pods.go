@@ -90,6 +90,10 @@ func (s *pods) create(ctx context.Context, p *port) error {
 	if err == nil {
 		_, err = s.kube.CoreV1().Pods(s.Namespace).Create(ctx, s.podOf(p), metav1.CreateOptions{})
 	}
+	if apierrors.IsForbidden(err) {
+		return fmt.Errorf("create the probe pod and its claim for %s: %w; the probes need permissions and quota in the "+
+			"namespace %s, so choose another one that may join the network with -n", p, err, s.Namespace)
+	}
 	if err != nil {
 		return fmt.Errorf("create the probe pod and its claim for %s: %w", p, err)
 	}

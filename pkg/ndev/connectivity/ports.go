@@ -16,6 +16,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -37,7 +38,10 @@ import (
 func (c *cluster) readNetwork(ctx context.Context) (*v2alpha1.CiliumNetworkDriverNetworkSpec, error) {
 	var network v2alpha1.CiliumNetworkDriverNetwork
 	if err := c.custom.Get().Resource(v2alpha1.NetworkResource).Name(c.Network).Do(ctx).Into(&network); err != nil {
-		return nil, fmt.Errorf("get network %s (kubectl get ndnet lists the networks): %w", c.Network, err)
+		if apierrors.IsNotFound(err) {
+			return nil, fmt.Errorf("get network %s (kubectl get ndnet lists the networks): %w", c.Network, err)
+		}
+		return nil, reader.Explain("get network "+c.Network, err)
 	}
 	namespace, err := c.kube.CoreV1().Namespaces().Get(ctx, c.Namespace, metav1.GetOptions{})
 	if err != nil {

@@ -31,9 +31,7 @@ func (f *problems) checkClusterConfigs(ctx context.Context, read *reader.Reader)
 	f.addUnread("the ClusterConfigs", read.ClusterConfigs(ctx, func(c *v2alpha1.CiliumNetworkDriverClusterConfig) {
 		ready := meta.FindStatusCondition(c.Status.Conditions, v2alpha1.ConditionReady)
 		if ready != nil && ready.Status == metav1.ConditionFalse {
-			a := advice.Split(ready.Message, "correct the config: "+supply.EditClusterConfig(c))
-			a.Cause = "ClusterConfig " + c.Name + " is not in effect: " + a.Cause
-			f.add(Problem{Severity: Error, Advice: a, Next: "kubectl describe ndcc " + c.Name})
+			f.add(Problem{Severity: Error, Advice: supply.NotInEffect(c, ready.Message), Next: "kubectl describe ndcc " + c.Name})
 		}
 	}))
 }
@@ -75,7 +73,7 @@ func (f *problems) checkNetworks(overview *networkreport.Overview) *Count {
 				node.Trouble != overview.Outage {
 				add(Error, node.Trouble, node.Name)
 			}
-			add(Warning, advice.Split(node.Warning, "test the wiring: kubectl ndev connectivity "+d.Name), node.Name)
+			add(Warning, advice.Split(node.Warning, "read the details: kubectl describe ndnc "+node.Name), node.Name)
 		}
 	}
 	return count
@@ -98,7 +96,11 @@ func (f *problems) checkNodes(configs nodeConfigs) {
 			isNamed := slices.ContainsFunc(named[node], func(cause string) bool {
 				return strings.Contains(cause, a.Cause)
 			})
-			if severity := severities[p.Impact]; severity != "" && !isNamed {
+			severity := severities[p.Impact]
+			if p.Reason == serving.ReasonOutsideClusterCIDRs { // Unlike other notices, it can cut pods off.
+				severity = Warning
+			}
+			if severity != "" && !isNamed {
 				f.addForNode(severity, node, a)
 			}
 		}

@@ -24,6 +24,8 @@ const patience = 30 * time.Second
 // These limit the diagnoses of one run. That of a pod without a node reads the devices of all nodes.
 const maxScheduled, maxUnscheduled = 30, 8
 
+const diagnoseItself = "run the next command, which diagnoses one pod"
+
 type diagnose func(*corev1.Pod) (*diagnosis.Diagnosis, error)
 
 // checkPods counts a pod as ready unless it has a problem that is worse than a warning.
@@ -57,7 +59,7 @@ func (f *problems) checkPods(screenings []diagnosis.Screening, now time.Time, di
 func nameOf(pod *corev1.Pod) string { return pod.Namespace + "/" + pod.Name }
 
 func severityOf(f diagnosis.Finding) Severity {
-	switch f.Kind() {
+	switch f.Kind {
 	case diagnosis.Mistake:
 		return Mistake
 	case diagnosis.Outdated:
@@ -100,9 +102,12 @@ func (f *problems) checkWaiting(waiting []diagnosis.Screening, now time.Time, di
 			continue
 		}
 		left[isScheduled]--
-		finding := firstFinding(group[0].Pod, diagnose)
-		if finding.What == "" {
+		finding, found := f.firstFinding(group[0].Pod, diagnose)
+		if !found {
 			continue
+		}
+		if finding.IsAgentLockedOut {
+			f.lockedOut = append(f.lockedOut, group[0].Pod.Spec.NodeName)
 		}
 		severity := report(group, severityOf(finding), finding)
 		if severity.rank() < worst.rank() {
@@ -111,7 +116,7 @@ func (f *problems) checkWaiting(waiting []diagnosis.Screening, now time.Time, di
 	}
 	for _, group := range undiagnosed {
 		report(group, worst, diagnosis.Finding{
-			What: "the pod waits; too many pods do to diagnose each", Do: "run the next command",
+			What: "the pod waits, and was not diagnosed because too many pods wait", Do: diagnoseItself,
 		})
 		if first := group[0]; first.HasDevices && len(first.Findings) > 0 { // These need no diagnosis.
 			report(group, severityOf(first.Findings[0]), first.Findings[0])
@@ -119,18 +124,28 @@ func (f *problems) checkWaiting(waiting []diagnosis.Screening, now time.Time, di
 	}
 }
 
-// firstFinding returns the zero value for a pod that is gone, or waits for something other than its devices.
-func firstFinding(pod *corev1.Pod, diagnose diagnose) diagnosis.Finding {
-	switch d, err := diagnose(pod); {
-	case apierrors.IsNotFound(err):
-	case err != nil:
-		return diagnosis.Finding{
-			What: "the pod waits, and its diagnosis has failed: " + err.Error(), Do: "run the next command",
-		}
-	case len(d.Missing) > 0:
-		return d.Missing[0]
+// firstFinding finds nothing for a pod that is gone, or waits for something other than its devices. What the diagnosis
+// could not read is a problem of its own, because that is an error however new the pod is.
+func (f *problems) firstFinding(pod *corev1.Pod, diagnose diagnose) (_ diagnosis.Finding, found bool) {
+	d, err := diagnose(pod)
+	if apierrors.IsNotFound(err) {
+		return diagnosis.Finding{}, false
 	}
-	return diagnosis.Finding{}
+	if err != nil {
+		f.addAs("a pod that waits", unread("a pod that waits: "+err.Error()))
+		return diagnosis.Finding{
+			Kind: diagnosis.Unknown, What: "the pod waits, and its diagnosis has failed", Do: diagnoseItself,
+		}, true
+	}
+	for _, gap := range d.Unread {
+		if !gap.IsDenied() || f.isClusterWide { // A tenant is not meant to read the cluster's objects.
+			f.addAs(gap.What, unread(gap.String()))
+		}
+	}
+	if len(d.Missing) == 0 {
+		return diagnosis.Finding{}, false
+	}
+	return d.Missing[0], true
 }
 
 func isInTransition(pod *corev1.Pod, now time.Time) bool {

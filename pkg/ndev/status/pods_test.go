@@ -15,8 +15,8 @@ import (
 )
 
 func TestUndiagnosedPodsFollowTheDiagnosed(t *testing.T) {
-	mistake := []diagnosis.Finding{{What: "a typo"}}
-	fault := []diagnosis.Finding{{What: "no agent", See: "troubleshoot.md#agent-is-not-ready"}}
+	mistake := []diagnosis.Finding{{Kind: diagnosis.Mistake, What: "a typo"}}
+	fault := []diagnosis.Finding{{Kind: diagnosis.Fault, What: "no agent"}}
 	for _, node := range []string{"", "node1"} {
 		for want, findings := range map[Severity][]diagnosis.Finding{Mistake: mistake, Error: fault, Pending: nil} {
 			var all []diagnosis.Screening

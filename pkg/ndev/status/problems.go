@@ -14,7 +14,7 @@ import (
 type Severity string
 
 const (
-	// Error is a problem of the cluster, or of a pod that its author cannot correct.
+	// Error is a problem of the cluster, or of a pod that its author cannot correct, or a failed read.
 	Error Severity = "Error"
 	// Mistake is a problem that a tenant has caused, and that harms only that tenant.
 	Mistake Severity = "Mistake"
@@ -43,6 +43,10 @@ type Problem struct {
 type problems struct {
 	all     []*Problem
 	byCause map[cause]*Problem
+	// isClusterWide is false for the status of one namespace.
+	isClusterWide bool
+	// lockedOut has the nodes whose agents the API server rejects. Only their waiting pods show that.
+	lockedOut []string
 }
 
 type cause struct {

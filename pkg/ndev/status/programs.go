@@ -26,6 +26,9 @@ type Program struct {
 	Count
 	// Versions counts the pods by the tag of their image.
 	Versions map[string]int `json:"versions,omitempty"`
+
+	// readyOn has the nodes of the agents that count as ready.
+	readyOn []string
 }
 
 // process is a pod of an agent or of the operator.
@@ -62,6 +65,24 @@ func processOf(pod *corev1.Pod) process {
 	}
 }
 
+// isAgentMissing reports whether a node lacks its agent, whatever its NodeConfig says. Only an operator marks the config
+// of an agent that is gone. If one runs and no agent has a pod, the agents may be services of their nodes.
+func (w *workloads) isAgentMissing(node string) bool {
+	if len(w.agentNodes) == 0 {
+		return !slices.ContainsFunc(w.operators, func(p process) bool { return p.isReady })
+	}
+	return !w.agentNodes[node]
+}
+
+// discount counts the agents of these nodes as not ready.
+func (p *Program) discount(nodes []string) {
+	for _, node := range p.readyOn {
+		if slices.Contains(nodes, node) {
+			p.Ready--
+		}
+	}
+}
+
 // checkAgents also asks the agents' pods, because a NodeConfig keeps the last status of an agent that has crashed.
 func (f *problems) checkAgents(configs nodeConfigs, pods []process) *Program {
 	p := &Program{Versions: map[string]int{}}
@@ -79,6 +100,8 @@ func (f *problems) checkAgents(configs nodeConfigs, pods []process) *Program {
 		p.add(trouble.Cause == "")
 		if trouble.Cause != "" {
 			f.addForNode(Error, node, trouble)
+		} else {
+			p.readyOn = append(p.readyOn, node)
 		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(hasReadyPod)) {

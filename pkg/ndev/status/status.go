@@ -6,7 +6,6 @@
 package status
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -16,7 +15,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
@@ -66,7 +64,10 @@ func Read(ctx context.Context, read *reader.Reader, scope networkreport.Scope, n
 	var w workloads
 	var background sync.WaitGroup
 	background.Go(func() { w = readWorkloads(ctx, read, scope) })
-	overview, err := networkreport.ReadOverview(ctx, read, scope)
+	overview, err := networkreport.ReadOverview(ctx, read, scope, func(node string) bool {
+		background.Wait()
+		return scope.AllNamespaces && w.err == nil && w.isAgentMissing(node)
+	})
 	background.Wait()
 	if err != nil {
 		return nil, err
@@ -79,7 +80,7 @@ func Read(ctx context.Context, read *reader.Reader, scope networkreport.Scope, n
 		return nil, w.err
 	}
 	s := &Status{TypeMeta: metav1.TypeMeta{APIVersion: inventory.APIVersion, Kind: "Status"}}
-	var found problems
+	found := problems{isClusterWide: scope.AllNamespaces}
 	if overview.Outage.Cause != "" {
 		found.add(Problem{Severity: Error, Advice: overview.Outage})
 	}
@@ -94,7 +95,6 @@ func Read(ctx context.Context, read *reader.Reader, scope networkreport.Scope, n
 	} else {
 		s.Namespace = scope.Namespace
 	}
-	overview.Objects.Warnings = w.warnings
 	screenings, err := overview.Objects.Screen(ctx, read, w.pods)
 	if !apierrors.IsForbidden(err) || scope.AllNamespaces {
 		found.addUnread("the published devices", err)
@@ -102,32 +102,36 @@ func Read(ctx context.Context, read *reader.Reader, scope networkreport.Scope, n
 	s.Pods = found.checkPods(screenings, now, func(pod *corev1.Pod) (*diagnosis.Diagnosis, error) {
 		return diagnosis.Diagnose(ctx, read, pod.Namespace, pod.Name, scope.Driver)
 	})
-	for _, what := range overview.Unread {
+	if scope.AllNamespaces {
+		s.Agents.discount(found.lockedOut)
+	}
+	for _, what := range overview.Unread() {
 		found.add(unread(what))
 	}
 	s.Problems = found.sorted()
 	return s, ctx.Err()
 }
 
-// workloads are the pods that matter, with their events.
+// workloads are the pods that matter.
 type workloads struct {
 	pods              []*corev1.Pod
 	agents, operators []process
-	warnings          map[types.UID][]*corev1.Event
+	agentNodes        map[string]bool
 	err               error
 }
 
 // readWorkloads lists all pods, because a pod whose claim or class is missing appears in no object of the driver.
 func readWorkloads(ctx context.Context, read *reader.Reader, scope networkreport.Scope) workloads {
-	w := workloads{warnings: map[types.UID][]*corev1.Event{}}
+	w := workloads{agentNodes: map[string]bool{}}
 	namespace := scope.Namespace
 	if scope.AllNamespaces {
 		namespace = ""
 	}
-	podsErr := read.Pods(ctx, namespace, func(pod *corev1.Pod) {
+	w.err = read.Pods(ctx, namespace, func(pod *corev1.Pod) {
 		switch {
 		case isAgent(pod):
 			w.agents = append(w.agents, processOf(pod))
+			w.agentNodes[pod.Spec.NodeName] = true
 		case isOperator(pod):
 			w.operators = append(w.operators, processOf(pod))
 		case diagnosis.MayAskForDevices(pod):
@@ -136,9 +140,5 @@ func readWorkloads(ctx context.Context, read *reader.Reader, scope networkreport
 			w.pods = append(w.pods, &kept)
 		}
 	})
-	eventsErr := read.Warnings(ctx, namespace, func(e *corev1.Event) {
-		w.warnings[e.InvolvedObject.UID] = append(w.warnings[e.InvolvedObject.UID], e)
-	})
-	w.err = cmp.Or(podsErr, eventsErr)
 	return w
 }

@@ -157,20 +157,6 @@ status:
     networkData: {interfaceName: a, hardwareAddress: a, ips: [192.0.2.1/29]}
 ---
 apiVersion: v1
-kind: Event
-metadata: {name: attached.routenotoffered, namespace: default}
-involvedObject: {uid: attached}
-reason: RouteNotOffered
-message: text
----
-apiVersion: v1
-kind: Event
-metadata: {name: attached.annotationnotapplied, namespace: default}
-involvedObject: {uid: attached}
-reason: AnnotationNotApplied
-message: text
----
-apiVersion: v1
 kind: Pod
 metadata: {name: evicted, namespace: default, uid: evicted, annotations: {k8s.v1.cni.cncf.io/networks: a}}
 spec: {nodeName: node1, resourceClaims: [{name: net, resourceClaimName: evicted}]}

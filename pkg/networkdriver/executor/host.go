@@ -22,8 +22,9 @@ import (
 
 // errHostNetwork refuses a pod on the host network: attaching devices to such a pod would rename and move the node's
 // own interfaces.
-var errHostNetwork = problem.Errorf("the pod runs on the host network, where a device cannot be attached").
-	Fix("remove hostNetwork or the claim from the pod")
+var errHostNetwork = problem.Refusal(
+	problem.Errorf("the pod runs on the host network, where a device cannot be attached").
+		Fix("remove hostNetwork or the claim from the pod"))
 
 // RebindReason returns why the row's device needs a driver rebind after its pod, or "" if it needs none.
 type RebindReason func(context.Context, *tables.DRAAllocation) string

@@ -51,8 +51,8 @@ func (e *Executor) checkRuntime(moves []*move, s types.Sandbox) error {
 	if i < 0 || !e.deps.RefusedHandlers.match(s.Handler) {
 		return nil
 	}
-	moves[i].err = problem.Errorf("with the runtime handler %s, %w", s.Handler, errSandboxedRuntime).
-		Fix("remove the pod's runtimeClassName, or use an AllocateOnly pool")
+	moves[i].err = problem.Refusal(problem.Errorf("with the runtime handler %s, %w", s.Handler, errSandboxedRuntime).
+		Fix("remove the pod's runtimeClassName, or use an AllocateOnly pool"))
 	err := firstError(moves)
 	e.deps.Events.Warn(s, ReasonSandboxedRuntime, problem.Report(err).Error())
 	return err

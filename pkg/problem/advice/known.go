@@ -31,6 +31,10 @@ var knownFixes = []string{
 	"choose another address, or, if this pod replaces one of its Deployment, give the Deployment the " +
 		"strategy Recreate",
 	"request another address, or delete that pod",
+	"request another address, or restart that virtual machine",
+	"wait until the operator releases its addresses",
+	"if this lasts, check the agent there",
+	"ask an administrator to keep the load balancer's pool and the network's ranges apart",
 	"request another address, or ask an administrator to check the agent's log",
 	"request another one, or remove it from that host",
 	"recreate the pod with another one, or remove it from that host",

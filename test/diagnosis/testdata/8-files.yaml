@@ -6,6 +6,7 @@
     <<: &generated {class: null, template: null, claim: null}
     network: {spec: {deviceClass: {}, namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: absent}}}}
   reasons: [NoNamespaces]
+  kind: Mistake
   cause: namespace $ID(, which)? may not join
   fix: "^make the network's namespaceSelector select the namespace $ID: kubectl edit (ndnet $ID)$"
   repair:
@@ -22,12 +23,14 @@
         namespaceSelector: &own {matchLabels: {kubernetes.io/metadata.name: $ID}}
         pools: [$IDx]
   reasons: [NoPool]
+  kind: Mistake
   cause: "network $ID needs the pool $IDx, but the pools in effect are: $ID$"
   fix: "correct spec.pools of the network: kubectl edit (ndnet $ID)$"
   repair: ["kubectl ndev describe $ID | grep 'correct spec.pools'", "patch $FIX {spec: {pools: [$ID]}}"]
 - name: in files, a rail is misspelled
   ways: [template]
   patch: {<<: *generated, network: {spec: {deviceClass: {}, namespaceSelector: *own, pools: null, rails: [{pool: $IDx}]}}}
+  kind: Mistake
   cause: network $ID needs the pool $IDx
   fix: "correct spec.rails of the network: kubectl edit (ndnet $ID); .* recreate the pod$"
   repair:
@@ -43,6 +46,7 @@
       requests: [{name: net, exactly: {deviceClassName: $ID.networkdriver.cilium.io, selectors: [{cel: {expression: "1 > 2"}}]}}]
   before: ["patch ndnet $ID {spec: {deviceClass: {}, namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: $ID}}}}"]
   reasons: [TemplateBlocked]
+  kind: Mistake
   cause: no device matches
   fix: ^correct the selector in ResourceClaimTemplate $ID[,;]
 - name: in files, macvlan has vfio-pci
@@ -50,12 +54,14 @@
   patch:
     <<: *generated
     network: {metadata: {labels: {kustomize.toolkit.fluxcd.io/name: networks}}, spec: {namespaceSelector: *own, deviceClass: {driver: vfio-pci}}}
+  kind: Mistake
   cause: no device of the pool $ID supports spec.deviceClass.driver of network $ID
   fix: remove spec.deviceClass.(\w+) from the network, in the source from which Flux manages it$
   repair: ["kubectl ndev describe $ID | grep deviceClass.$FIX", "patch ndnet $ID {spec: {deviceClass: {$FIX: null}}}"]
 - name: in files, deviceClass is missing
   ways: [template, limit]
   patch: *generated
+  kind: Mistake
   cause: network $ID has no deviceClass
   fix: '^add "(.*)" to the spec of network $ID: kubectl edit ndnet $ID;'
   repair: ["patch ndnet $ID {spec: {$FIX}}"]
@@ -67,12 +73,14 @@
     selector: {expression: 'device.attributes["networkdriver.cilium.io"].pool == "former"'}
   before: ["patch ndnet $ID {spec: {deviceClass: {}, namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: $ID}}}}"]
   reasons: [ClassBlocked]
+  kind: Mistake
   cause: "DeviceClass $ID.networkdriver.cilium.io: .*differs"
   fix: ^delete it
   repair: [kubectl delete deviceclass $ID.networkdriver.cilium.io]
 - name: in files, the pool refuses NET_RAW
   ways: [limit]
   patch: {<<: *generated, network: {spec: {deviceClass: {}, namespaceSelector: *own}}, pool: {claims: NetworkOnly}}
+  kind: Mistake
   cause: NET_RAW
   fix: drop
   repair:

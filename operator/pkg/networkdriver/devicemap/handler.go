@@ -180,7 +180,7 @@ func (s *stream) send(data []byte) error {
 // Pod is the diagnosis of a pod: the findings, and the full output of kubectl ndev pod.
 type Pod struct {
 	Missing []diagnosis.Finding `json:"missing"`
-	Unread  []string            `json:"unread"`
+	Unread  []diagnosis.Gap     `json:"unread"`
 	Text    string              `json:"text"`
 }
 

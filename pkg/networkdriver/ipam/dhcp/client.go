@@ -48,11 +48,11 @@ var (
 	// ErrRefused means that a server has refused the requested address.
 	ErrRefused = errors.New("refused the address")
 
-	errNoAnswer = problem.Errorf("no DHCP server answered").
-			Fix("check that one serves this L2 segment and VLAN, and that it has a free address")
-	errNoAnswerBehindParent = problem.Errorf("no DHCP server answered").
+	errNoAnswer = problem.NoDHCPServer.Wrap(problem.Errorf("no DHCP server answered").
+			Fix("check that one serves this L2 segment and VLAN, and that it has a free address"))
+	errNoAnswerBehindParent = problem.NoDHCPServer.Wrap(problem.Errorf("no DHCP server answered").
 				Fix("check that one serves this L2 segment and VLAN, and that it has a free address; a server on the pod's " +
-			"own node must listen on a macvlan interface, because the parent NIC does not hear its subinterfaces")
+			"own node must listen on a macvlan interface, because the parent NIC does not hear its subinterfaces"))
 )
 
 // Client implements [Servers] on the real kernel.

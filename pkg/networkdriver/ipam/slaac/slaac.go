@@ -33,8 +33,8 @@ const (
 )
 
 var (
-	errNoRouter = problem.Errorf("no IPv6 router has answered").
-			Fix("check that a router sends advertisements on this network")
+	errNoRouter = problem.NoRouter.Wrap(problem.Errorf("no IPv6 router has answered").
+			Fix("check that a router sends advertisements on this network"))
 	errNoAddress = problem.Errorf("a router has answered, but it offers no /64 for SLAAC, or another host has the address").
 			Fix("check the router's prefixes, and that no earlier pod with this name still runs")
 )
