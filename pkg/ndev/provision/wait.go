@@ -90,7 +90,7 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 		case whole.phase == waiting:
 			return fmt.Errorf("after %s, %s", timeout, whole.message)
 		case len(nodes[ready])+len(nodes[unavailable])+len(nodes[blocked]) == 0:
-			return fmt.Errorf("no node was ready after %s; check the agents, or raise --timeout", timeout)
+			return fmt.Errorf("no node was ready after %s: see above what each node waits for", timeout)
 		}
 		if !confirmed && p.hasNewHardware && concurrency.Sleep(ctx, healthDelay) {
 			confirmed = true
