@@ -20,7 +20,8 @@ func main() {
 		os.Exit(2)
 	}
 	if err := gatehook.Run(os.Stdin, os.Args[1], os.Args[2:]); err != nil {
-		fmt.Fprintln(os.Stderr, "networkdriver-hook:", err) // runc does not name the hook, and kubectl ndev looks for it.
+		// runc does not name the hook, and kubectl ndev looks for that name.
+		fmt.Fprintln(os.Stderr, "networkdriver-hook:", err)
 		os.Exit(int(problem.GateCodeOf(err)))
 	}
 }

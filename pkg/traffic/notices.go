@@ -13,11 +13,8 @@ import (
 // ReasonGatewaySilent is the reason of the condition FramesDropped for a pod whose packets find no gateway.
 const ReasonGatewaySilent = "GatewaySilent"
 
-// AddressInUse is why the node has no path to a pod with a duplicate address. The plugin finds it in events.
-const AddressInUse = "another host or pod uses an address of the pod"
-
 // Notices are what the condition FramesDropped says besides the drops of forged frames. They begin its message, from
-// which a restarted agent and the plugin read them, so their wording is a stored format.
+// which a restarted agent reads them, so their wording is a stored format.
 type Notices struct {
 	// SilentGateway has not answered ARP or neighbor discovery.
 	SilentGateway netip.Addr
@@ -77,7 +74,7 @@ var noticesPattern = func() *regexp.Regexp {
 		limit("ingress"))
 }()
 
-// CutNotices reverses [Notices.Before]. The notices have only numbers, so they are safe to print whoever wrote them.
+// CutNotices reverses [Notices.Before].
 func CutNotices(message string) (n Notices, rest string) {
 	found := noticesPattern.FindStringSubmatch(message)
 	// A missing or invalid value stays zero.

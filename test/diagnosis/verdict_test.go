@@ -62,7 +62,8 @@ func (s *scenario) checkVerdict() {
 func (s *scenario) settledProblems(t require.TestingT, read *reader.Reader) []*status.Problem {
 	found, err := status.Read(s.t.Context(), read, networkreport.Scope{Namespace: s.name}, time.Now().Add(time.Hour))
 	require.NoError(t, err)
-	return slices.DeleteFunc(found.Problems, func(p *status.Problem) bool { return !slices.Contains(p.Pods, s.name+"/app") })
+	isOfOthers := func(p *status.Problem) bool { return !slices.Contains(p.Pods, s.name+"/app") }
+	return slices.DeleteFunc(found.Problems, isOfOthers)
 }
 
 func severitiesOf(problems []*status.Problem) (all []status.Severity) {

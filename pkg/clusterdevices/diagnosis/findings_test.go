@@ -107,8 +107,8 @@ func TestFindings(t *testing.T) {
 			createError: agentRefusal + "no; to fix it: reboot"},
 		"runc, in other words": {state: "Attached", want: "another sandbox",
 			startError: "error running hook #0: exit status 11, stdout: , stderr: networkdriver-hook: no"},
-		"a void token": {state: inventory.StateAllocated, want: "rejects the agent's token|delete the agent's pod", events: []Event{
-			event(failedPrepare, "NodePrepareResources: rpc error: desc = get resource claims: retrieve claim a/b: Unauthorized"),
+		"a void token": {state: inventory.StateAllocated, want: "the agent's token|delete the agent's", events: []Event{
+			event(failedPrepare, "NodePrepareResources: rpc error: desc = retrieve claim a/b: Unauthorized"),
 		}},
 		"runc": {state: "Attached", want: "another sandbox",
 			startError: "error running hook #0: error running hook: exit status 11, stdout: , stderr: claim a/b is in use"},

@@ -13,7 +13,6 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
@@ -28,8 +27,9 @@ func (t *diagnoser) kindOfCondition(d *inventory.Device, p inventory.Problem) Ki
 	switch p.Value {
 	case claimdevices.ReasonInterfaceDown, claimdevices.ReasonRouteLost:
 		return Mistake
-	case claimdevices.ReasonNotReachableFromNode: // A pod can choose an address that another has.
-		if slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Name == conditionUniqueAddresses }) {
+	case claimdevices.ReasonNotReachableFromNode: // A pod can move its interface, or choose an address that another has.
+		isDuplicate := func(p inventory.Problem) bool { return p.Name == claimdevices.ConditionUniqueAddresses }
+		if d.State == "Moved" || slices.ContainsFunc(d.Problems, isDuplicate) {
 			return Mistake
 		}
 	case claimdevices.ReasonAddressLost: // An address from SLAAC also ends if no router renews it.
@@ -80,15 +80,13 @@ func (t *diagnoser) isNetworksGateway(s *resourceapi.AllocatedDeviceStatus, gate
 	if config.Joined == nil {
 		return false
 	}
+	n := t.networks[config.Network]
+	if n != nil && n.Spec.Routers().Contains(gateway) {
+		return true
+	}
 	if slices.ContainsFunc(config.Joined.Routes, func(r netsettings.Route) bool { return r.Via == gateway }) {
-		return true
-	}
-	isOfSubnet := func(subnet v2alpha1.NetworkSubnet) bool {
-		own, err := netip.ParseAddr(subnet.Gateway)
-		return err == nil && own == gateway
-	}
-	if n := t.networks[config.Network]; n != nil && slices.ContainsFunc(n.Spec.Subnets, isOfSubnet) {
-		return true
+		// These include the claim's own routes. Only the network shows whether it has their gateway too.
+		return !t.networksRead || !parametersName(s, gateway)
 	}
 	// The record lacks the learned gateways, so those are the ones that no parameter names.
 	learns := gateway.Is4() && config.Joined.DHCP != nil || gateway.Is6() && config.Joined.SLAAC != nil

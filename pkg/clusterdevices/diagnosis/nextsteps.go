@@ -12,8 +12,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
-// findNextSteps says how to look beyond what the API shows: at the wiring if there is no finding, and at the frames of a
-// device that waits for a lease or a router.
+// findNextSteps says how to look beyond what the API shows: at the wiring if there is no finding, and at the frames of
+// a device that waits for a lease or a router.
 func (t *diagnoser) findNextSteps() {
 	var lines []string
 	for _, d := range t.devices {

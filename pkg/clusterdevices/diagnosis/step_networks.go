@@ -31,8 +31,9 @@ func (t *diagnoser) checkNetworks() {
 				Fix:   t.admitNamespace(n.Name),
 			})
 		case meta.IsStatusConditionFalse(n.Status.Conditions, v2alpha1.ConditionReady):
-			t.missing(Fault, seeCreating, "correct the network"+t.editNetwork(n.Name), "network %s: claims cannot join it: %q",
-				n.Name, meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionReady).Message)
+			t.missing(Fault, seeCreating, "correct the network"+t.editNetwork(n.Name),
+				"network %s: claims cannot join it: %q", n.Name,
+				meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionReady).Message)
 		}
 	}
 }

@@ -40,8 +40,9 @@ func (t *diagnoser) checkRequest() {
 	}
 	t.checkMultusAnnotation()
 	if len(t.Missing) == 0 && len(podaddress.Parse(t.pod)) == 0 {
-		t.missing(Mistake, seePod, `choose a network from "kubectl ndev list", and recreate the pod with the lines that `+
-			`"kubectl ndev describe NETWORK" prints`, "the pod requests no device: it has no claim and no limit for one")
+		t.missing(Mistake, seePod, `choose a network from "kubectl ndev list", and recreate the pod with the lines `+
+			`that "kubectl ndev describe NETWORK" prints`,
+			"the pod requests no device: it has no claim and no limit for one")
 	}
 }
 
@@ -182,7 +183,8 @@ func (t *diagnoser) checkUnknownLimit(l limit) {
 		if name := class.Spec.ExtendedResourceName; name != nil {
 			known = append(known, *name)
 		} else if t.isClassOf(class, network) {
-			t.missing(Mistake, seePending, `recreate the pod with the lines that "kubectl ndev describe `+network+`" prints`,
+			t.missing(Mistake, seePending,
+				`recreate the pod with the lines that "kubectl ndev describe `+network+`" prints`,
 				"limit %s: DeviceClass %s has no extendedResourceName, which needs Kubernetes 1.36", l.resource, class.Name)
 			return
 		}

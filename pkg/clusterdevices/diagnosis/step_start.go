@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
@@ -132,8 +133,8 @@ func (t *diagnoser) checkFailed(state *ClaimState, d *inventory.Device) {
 // checkLink reports a NIC that passes no frames, which is the cause of whatever else fails on it.
 func (t *diagnoser) checkLink(d *inventory.Device) {
 	for _, p := range d.Problems {
-		if p.Name == conditionHealthy && slices.Contains([]string{"LinkMissing", "DriverGone", "PFDown", "NoCarrier",
-			"VLANFiltered", "VLANMaybeFiltered", "MTUTooSmall"}, p.Value) {
+		if p.Name == claimdevices.ConditionHealthy && slices.Contains([]string{"LinkMissing", "DriverGone", "PFDown",
+			"NoCarrier", "VLANFiltered", "VLANMaybeFiltered", "MTUTooSmall"}, p.Value) {
 			t.reportCondition(d, p)
 		}
 	}
@@ -218,11 +219,12 @@ func (t *diagnoser) quoteEvent(state *ClaimState, e Event) {
 	f := Finding{Kind: kindOfRefusal(e, p), See: seeCreating, Seen: e.Last}
 	switch other := t.otherDriver(e.Message); {
 	case other != "":
-		a = advice.Advice{Cause: strconv.Quote(p.Cause), Fix: t.asAdministrator("check the driver " + other + " on the node")}
+		a.Cause = strconv.Quote(p.Cause)
+		a.Fix = t.asAdministrator("check the driver " + other + " on the node")
 	case t.isResolved(p):
 		f.What = "the cause of the last failure is gone, and kubelet has not tried again yet"
-		f.Do = "wait up to 90 seconds, or run: kubectl annotate --overwrite pod -n " + t.pod.Namespace + " " + t.pod.Name +
-			" retry=$RANDOM"
+		f.Do = "wait up to 90 seconds, or run: kubectl annotate --overwrite pod -n " + t.pod.Namespace + " " +
+			t.pod.Name + " retry=$RANDOM"
 		t.add(f)
 		return
 	case e.Reason == "FailedMount" || e.Reason == "FailedAttachVolume":

@@ -26,9 +26,6 @@ import (
 )
 
 const (
-	conditionHealthy         = "Healthy"
-	conditionUniqueAddresses = "UniqueAddresses"
-
 	seeGateway   = "operate/no-traffic.md#the-gateway-does-not-answer"
 	seeOverlap   = "networks/cluster-traffic.md#a-subnet-that-overlaps-the-cluster"
 	seeLease     = "dhcp.md"
@@ -75,14 +72,14 @@ func (t *diagnoser) adviceForCondition(d *inventory.Device, p inventory.Problem)
 	switch {
 	case p.Name == netpolicy.ConditionPolicyEnforced:
 		return seePolicy, "read the policies' events: kubectl describe multi-networkpolicies -n " + t.pod.Namespace
-	case p.Name == conditionUniqueAddresses:
+	case p.Name == claimdevices.ConditionUniqueAddresses:
 		return seeDuplicate, fix
 	case p.Value == traffic.ReasonGatewaySilent:
 		return seeGateway, t.checkRouter(d.Use)
 	case p.Value == claimdevices.ReasonClusterOverlap:
 		return seeOverlap, clusterranges.OverlapFix
-	case p.Name != conditionHealthy || p.Effect == string(metav1.ConditionTrue): // The device itself has no fault.
-		return sectionOf(p.Value), fix
+	case p.Name != claimdevices.ConditionHealthy || p.Effect == string(metav1.ConditionTrue):
+		return sectionOf(p.Value), fix // The device itself has no fault.
 	}
 	if i := slices.IndexFunc(d.Problems, func(p inventory.Problem) bool { return p.Kind == "taint" }); i >= 0 {
 		fix = supply.ExplainTaint(d.Problems[i].Name, cmp.Or(d.PF, d.HostInterface)).Fix
@@ -108,7 +105,7 @@ func sectionOf(reason string) string {
 func (t *diagnoser) checkRouter(use *inventory.Use) string {
 	fix := "check that the router runs, and that it expects untagged frames, as the pod sends them"
 	if use.VLAN != 0 {
-		fix = fmt.Sprintf("check that the router runs, and that it has an interface in VLAN %d, which the pod uses", use.VLAN)
+		fix = fmt.Sprintf("check that the router runs, and that it has an interface in the pod's VLAN %d", use.VLAN)
 	}
 	if advice.IsName(use.Network) {
 		fix += "; to rule out the switches, " + t.testWiring(use.Network, t.pod.Namespace)

@@ -103,7 +103,7 @@ func TestKindsOfConditions(t *testing.T) {
 		return metav1.Condition{Type: "FramesDropped", Status: "True", Reason: n.Reason(),
 			Message: problemtest.Reword(n.String())}
 	}
-	lost := metav1.Condition{Type: conditionHealthy, Status: "False", Reason: "AddressLost"}
+	lost := metav1.Condition{Type: claimdevices.ConditionHealthy, Status: "False", Reason: "AddressLost"}
 	const routes = `"routes": [{"to": "10.0.0.0/8", "via": "192.0.2.9"}]`
 	for _, c := range []struct {
 		config    string
@@ -111,6 +111,7 @@ func TestKindsOfConditions(t *testing.T) {
 		want      Kind
 	}{
 		{`"joined": {` + routes + `}`, silent("192.0.2.9"), Fault},
+		{`"joined": {` + routes + `}, ` + routes, silent("192.0.2.9"), Mistake},
 		{`"joined": {}, ` + routes, silent("192.0.2.9"), Mistake},
 		{`"joined": {"dhcp": {}}, ` + routes, silent("192.0.2.9"), Mistake},
 		{`"joined": {"dhcp": {}}, ` + routes, silent("192.0.2.1"), Fault},
@@ -120,6 +121,7 @@ func TestKindsOfConditions(t *testing.T) {
 		{`"joined": {}`, metav1.Condition{Type: "FramesDropped", Status: "True", Reason: "GatewaySilent"}, Fault},
 	} {
 		d := newTrafficDiagnoser(c.condition)
+		d.networksRead = true
 		d.claims["net"].Status.Devices[0].Driver = "d"
 		d.claims["net"].Status.Devices[0].Data = &runtime.RawExtension{
 			Raw: []byte(`{"config": {"network": "lan", ` + c.config + `}}`),
@@ -140,9 +142,9 @@ func TestRemarksAreStateAndNotEvents(t *testing.T) {
 		return found
 	}
 	for _, remark := range claimdevices.Remarks() {
-		d := newTrafficDiagnoser(metav1.Condition{Type: conditionHealthy, Status: "True", Reason: remark.Reason})
+		d := newTrafficDiagnoser(metav1.Condition{Type: claimdevices.ConditionHealthy, Status: "True", Reason: remark.Reason})
 		require.Equal(t, kinds[remark.Weight], kindsOf(d), remark.Reason)
-		d = newTrafficDiagnoser(metav1.Condition{Type: conditionHealthy, Status: "True", Reason: conditionHealthy})
+		d = newTrafficDiagnoser(metav1.Condition{Type: claimdevices.ConditionHealthy, Status: "True", Reason: "Healthy"})
 		d.events = []Event{{Reason: remark.Reason, Message: "it has ended since"}}
 		require.Empty(t, kindsOf(d), remark.Reason)
 	}

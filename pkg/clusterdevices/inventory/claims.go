@@ -21,9 +21,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
-// conditionHealthy is also the reason of that condition while nothing is wrong.
-const conditionHealthy = "Healthy"
-
 // readUses returns how claims use the given drivers' devices, in one namespace or, if namespace is empty, in all.
 func readUses(ctx context.Context, read *reader.Reader, namespace string, drivers []string) (map[Key]*Use, error) {
 	uses := map[Key]*Use{}
@@ -136,8 +133,8 @@ func isProblem(c metav1.Condition) bool {
 	switch c.Type {
 	case claimdevices.ConditionFramesDropped:
 		return true
-	case conditionHealthy:
-		return !isTrue || c.Reason != conditionHealthy
+	case claimdevices.ConditionHealthy: // Its reason is its type while nothing is wrong.
+		return !isTrue || c.Reason != c.Type
 	case conditionReady:
 		return !isTrue && !slices.Contains(transientReasons, c.Reason)
 	}

@@ -100,8 +100,8 @@ func (c *Cluster) Set(ctx context.Context, name string, to Change, dryRun bool) 
 	split := to.warnOfSplit(u.before, pods)
 	if u.network != nil && len(pods) > 0 {
 		if u.changesLimit {
-			c.report(`Its running pods (%d) need no restart for the new bandwidth limit. This command does not wait for `+
-				`their agents to apply it; "kubectl ndev pod NAME" shows a pod's limit.`, len(pods))
+			c.report(`Its running pods (%d) need no restart for the new bandwidth limit. This command does not wait `+
+				`for their agents to apply it; "kubectl ndev pod NAME" shows a pod's limit.`, len(pods))
 		}
 		if u.changesMore && split == nil {
 			c.report(`Its running pods (%d) keep their addresses and routes until they are recreated. "kubectl ndev `+

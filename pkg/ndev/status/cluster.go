@@ -31,7 +31,8 @@ func (f *problems) checkClusterConfigs(ctx context.Context, read *reader.Reader)
 	f.addUnread("the ClusterConfigs", read.ClusterConfigs(ctx, func(c *v2alpha1.CiliumNetworkDriverClusterConfig) {
 		ready := meta.FindStatusCondition(c.Status.Conditions, v2alpha1.ConditionReady)
 		if ready != nil && ready.Status == metav1.ConditionFalse {
-			f.add(Problem{Severity: Error, Advice: supply.NotInEffect(c, ready.Message), Next: "kubectl describe ndcc " + c.Name})
+			a := supply.NotInEffect(c, ready.Message)
+			f.add(Problem{Severity: Error, Advice: a, Next: "kubectl describe ndcc " + c.Name})
 		}
 	}))
 }

@@ -65,8 +65,8 @@ func processOf(pod *corev1.Pod) process {
 	}
 }
 
-// isAgentMissing reports whether a node lacks its agent, whatever its NodeConfig says. Only an operator marks the config
-// of an agent that is gone. If one runs and no agent has a pod, the agents may be services of their nodes.
+// isAgentMissing reports whether a node lacks its agent, whatever its NodeConfig says. Only an operator marks the
+// config of an agent that is gone. If one runs and no agent has a pod, the agents may be services of their nodes.
 func (w *workloads) isAgentMissing(node string) bool {
 	if len(w.agentNodes) == 0 {
 		return !slices.ContainsFunc(w.operators, func(p process) bool { return p.isReady })
