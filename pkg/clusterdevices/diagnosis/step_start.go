@@ -266,22 +266,17 @@ func (t *diagnoser) checkTermination() {
 
 // checkDeletion says what a deleted pod still waits for.
 func (t *diagnoser) checkDeletion() {
-	hasDevice := false
+	// Kubelet sets the grace period to zero once it has stopped the pod and unprepared its claims.
+	if grace := t.pod.DeletionGracePeriodSeconds; len(t.pod.Finalizers) > 0 && grace != nil && *grace == 0 {
+		t.missing(Mistake, seeTerminating, "check the program that owns the finalizer, which has to remove it",
+			"the pod is deleted, and only its finalizer %s keeps it", advice.Name(t.pod.Finalizers[0]))
+		return
+	}
 	for state, d := range t.devices {
 		t.checkLink(d) // It may have evicted the pod.
-		if d.Use.Pod != t.pod.Name {
-			continue
-		}
-		hasDevice = hasDevice || inventory.IsPrepared(d.Use)
-		if !t.checkAgent() && d.State == "Failed" {
+		if d.Use.Pod == t.pod.Name && !t.checkAgent() && d.State == "Failed" {
 			t.advise(Fault, seeTerminating, deviceSubject(d), t.explain(state, problem.Parse(d.Use.Message)))
 		}
-	}
-	if len(t.pod.Finalizers) > 0 && !hasDevice {
-		t.missing(Mistake, seeTerminating, "check the program that owns the finalizer, which has to remove it",
-			"the pod is being deleted and has no device of the driver any more, but it has the finalizer %s",
-			advice.Name(t.pod.Finalizers[0]))
-		return
 	}
 	t.missing(Fault, seeTerminating, "wait until its containers have stopped and the agent has released its devices",
 		"the pod is being deleted")

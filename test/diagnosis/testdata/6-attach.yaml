@@ -95,7 +95,7 @@
   patch: {pod: {metadata: {finalizers: [example.com/backup]}}}
   running: [kubectl delete pod -n $ID app --wait=false]
   kind: Mistake
-  cause: has no device of the driver any more, but it has the finalizer example.com/backup
+  cause: only its finalizer example.com/backup keeps it
   fix: check the program that owns the finalizer
   repair: ["patch pod app {metadata: {finalizers: null}}", create pod]
 - name: the pod terminates without an agent
