@@ -17,9 +17,10 @@ import (
 
 // errMACInUse does not name the address's user, which may be another tenant.
 func errMACInUse(w *wanted) error {
-	return problem.Errorf("request %q: mac: %s is in use on the same PF or parent NIC", w.request, w.config.MAC).
+	return problem.Refusal(problem.Errorf("request %q: mac: %s is in use on the same PF or parent NIC",
+		w.request, w.config.MAC).
 		Fix("choose another address, or, if this pod replaces one of its Deployment, give the Deployment the strategy " +
-			"Recreate")
+			"Recreate"))
 }
 
 // macReservations keeps concurrent Prepare calls from giving out a MAC address twice, before the allocation table shows

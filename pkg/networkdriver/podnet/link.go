@@ -69,8 +69,8 @@ func blameParameters(err error, config types.DeviceConfig) error {
 	case errors.Is(err, ErrPodConflict):
 		return err
 	case config.MAC != "" && errors.Is(err, unix.EADDRINUSE):
-		return podConflict{problem.Errorf("mac: %s is in use on the parent NIC: %w", config.MAC, err).
-			Fix("choose another address")}
+		return podConflict{problem.Refusal(problem.Errorf("mac: %s is in use on the parent NIC: %w", config.MAC, err).
+			Fix("choose another address"))}
 	case config.MAC != "" && refusesMAC(err):
 		return podConflict{problem.Errorf("mac: the NIC's driver refuses %s: %w", config.MAC, err).
 			Fix("use another kind of device")}

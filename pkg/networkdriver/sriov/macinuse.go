@@ -16,7 +16,8 @@ func checkMACFree(vf *virtFn, table map[int]VFSettings, mac string) error {
 		inUse = inUse || other.MAC == mac
 	}
 	if inUse {
-		return problem.Errorf("mac: %s is in use on PF %s", mac, vf.pf.ifName).Fix("choose another address")
+		return problem.Refusal(
+			problem.Errorf("mac: %s is in use on PF %s", mac, vf.pf.ifName).Fix("choose another address"))
 	}
 	return nil
 }
