@@ -52,6 +52,8 @@ type row struct {
 
 	// Reasons are those of the events and conditions that must then exist.
 	Reasons []string
+	// ReportedOnce is the reason of an event that a restarted agent must not repeat.
+	ReportedOnce string
 	// Cause and Fix match the first finding. Also matches the other findings, of which there are none by default. A row
 	// without a cause must have no finding.
 	Cause, Fix, Also string

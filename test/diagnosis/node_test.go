@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"sync/atomic"
@@ -64,6 +65,14 @@ func (n *node) stopAgent(signal syscall.Signal) {
 	n.unregister()
 	require.NoError(n.t, syscall.Kill(n.agentPID, signal))
 	eventually(n.t, func(c *assert.CollectT) { require.Error(c, syscall.Kill(n.agentPID, 0)) })
+}
+
+// limitJournal puts the journal on a small file system. The agent must start after that.
+func (n *node) limitJournal() {
+	dir := n.path("journal")
+	require.NoError(n.t, os.Mkdir(dir, 0o700))
+	require.NoError(n.t, syscall.Mount("journal", dir, "tmpfs", 0, "size=1m,mode=700"))
+	n.t.Cleanup(func() { assert.NoError(n.t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
 }
 
 func (n *node) startDHCP() {

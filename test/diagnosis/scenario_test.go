@@ -33,6 +33,9 @@ import (
 // ndev is the plugin under test.
 const ndev = "kubectl-ndev"
 
+// rediscoveryTime is how long a restarted agent needs to probe addresses and examine links again.
+const rediscoveryTime = 10 * time.Second
+
 // scenario is one row in one way of asking, on a node of its own. The pod to diagnose is called app.
 type scenario struct {
 	*node
@@ -59,6 +62,9 @@ func newScenario(t *testing.T, c *cluster, id string, r row, w way) *scenario {
 func (s *scenario) run() {
 	s.cause()
 	s.await(s.Reasons...)
+	if s.ReportedOnce != "" && *released == "" {
+		s.checkRestartIsSilent()
+	}
 	if s.Cause == "" {
 		s.awaitRunning("app")
 	}
@@ -83,6 +89,24 @@ func (s *scenario) run() {
 		require.EventuallyWithT(s.t, repaired, patience, 2*time.Second)
 		s.checkStatusIsWell()
 	}
+}
+
+// checkRestartIsSilent restarts the agent once the claim and an event report the row's fault.
+func (s *scenario) checkRestartIsSilent() {
+	events := func(t require.TestingT) int {
+		list, err := s.kube.CoreV1().Events(s.name).
+			List(s.t.Context(), metav1.ListOptions{FieldSelector: "reason=" + s.ReportedOnce})
+		require.NoError(t, err)
+		return len(list.Items)
+	}
+	eventually(s.t, func(c *assert.CollectT) {
+		require.NotZero(c, events(c))
+		s.check(c, s.findings(c, ndev))
+	})
+	before := events(s.t)
+	s.do("stop agent", "start agent", "kubectl wait --for=condition=Ready --timeout=2m ndnc/$ID")
+	time.Sleep(rediscoveryTime)
+	require.Equal(s.t, before, events(s.t), "The restarted agent has repeated the event %s.", s.ReportedOnce)
 }
 
 func (s *scenario) cause() {
@@ -160,6 +184,8 @@ func (s *scenario) do(actions ...string) {
 			s.stopAgent(syscall.SIGTERM)
 		case action == "kill agent":
 			s.stopAgent(syscall.SIGKILL)
+		case action == "limit journal":
+			s.limitJournal()
 		case action == "start dhcp":
 			s.startDHCP()
 		case action == "start holder":

@@ -62,7 +62,14 @@ var knownFixes = []string{
 	"ask an administrator to list the node, pod and Service ranges in the Helm value clusterCIDRs (--cluster-cidrs)",
 	"restore that in the pod, or recreate the pod",
 	"set it up there, or recreate the pod",
+	// The node's path to its pods
+	"give it one, or remove the network's spec.reachableFromNode",
+	"delete this node's pods in the VLAN and create the VLAN's interface with an address in the node's " +
+		"own network configuration, or remove the network's spec.reachableFromNode",
+	"give the pod another address",
+	"leave the interface in the pod's own",
 	// NICs
+	"request the CPUs from dra-driver-cpu in the same claim, and match resource.kubernetes.io/numaNode",
 	"lower the MTU or, for a VF, ask an administrator to raise that of its PF",
 	"ask an administrator to bind the VF to its kernel driver, or to reboot the node",
 	"remove vlan from the claim or its network",

@@ -2,6 +2,7 @@
   ways: [limit]
   patch: {network: {spec: {duplicateAddressDetection: Report}}, subnet: {ranges: [{from: 10.9.0.1, to: 10.9.0.1}]}}
   reasons: [DuplicateAddress]
+  reportedOnce: DuplicateAddress
   kind: Fault
   cause: the host with MAC address .* has 10.9.0.1
   fix: exclude such addresses from the network, and recreate the pod
@@ -26,6 +27,7 @@
   patch: {network: {spec: {mtu: 1500}}}
   running: [on-node ip link set lan0 mtu 1400]
   reasons: [MTUTooSmall]
+  reportedOnce: DeviceUnhealthy
   kind: Fault
   cause: has MTU 1400, but the claim needs 1500
   fix: "on the node, run: (.*)"

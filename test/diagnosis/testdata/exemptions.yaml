@@ -10,7 +10,7 @@
   reasons: [Starting, Restoring, Discovering, Configuring, Pending]
 - because: These concern a Service, a policy or a node, and keep no device from a pod.
   reasons: [InvalidNetworkService, NoPodOnNetwork, FailedToUpdateEndpointSlices, ForeignEndpointSlices, PolicyNotEnforced,
-    PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, OutdatedCRD, PartFailed, CardInUse, JournalUnwritable,
+    PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, OutdatedCRD, PartFailed, CardInUse,
     ForeignMount, NetRawOnNodeNIC]
 - because: These say that a pod can forge frames, and stop none. The tests of package antispoof cause them.
   reasons: [SpoofingPossible, NoEgressHook, XDPAllowed, NotEthernet, OlderPod, OlderRules, ReceivesOthersFrames, UncheckedAddresses,
@@ -65,15 +65,15 @@
   reasons: [WrongParent]
 - because: >-
     These need a network manager, a physical NIC or the node's firewall. TestServers causes the first two, and the
-    diagnosis quotes the event of the third.
+    diagnosis quotes the claim's condition for the third.
   reasons: [ManagedByHost, BridgeFiltered, NoHostAddress]
 - because: These need an RDMA card. The diagnosis quotes the agent, and tests on the card models cause them.
   reasons: [RDMAShared, RDMAFilesChanged]
-- because: This needs two NUMA nodes. The tests of package numa cause it, and the diagnosis quotes the event.
+- because: This needs two NUMA nodes. The tests of package numa cause it, and the diagnosis quotes the claim.
   reasons: [NUMAMisaligned]
-- because: This needs a card that rounds a value, and stops no pod. TestTunedVF causes it.
-  reasons: [TuningAdjusted]
-- because: A lease of dnsmasq lasts at least two minutes. The diagnosis quotes the claim's condition or the event.
+- because: These need a card that rounds or keeps a value, and stop no pod. TestTunedVF causes the first.
+  reasons: [TuningAdjusted, TuningNotRestored]
+- because: A lease of dnsmasq lasts at least two minutes. The diagnosis quotes the claim's condition.
   reasons: [LeaseLost, LeaseNotApplied]
 - because: The diagnosis quotes the condition PolicyEnforced, which the end-to-end tests of policy check.
   reasons: [NotEnforced, BridgeNotFiltered, BridgeBlocked, AddressHeld, RulesOutdated, PolicyRefused]
@@ -83,5 +83,3 @@
   reasons: [ReservedForGroup, NotBridgeable, AddressNotKept, RouteNotOffered, RunsWithoutDevice, FailedPrepare]
 - because: These need a reboot, or a program in the pod. TestRecovery and the tests of package podnet cause them.
   reasons: [NotPrepared, InterfaceDown, AddressLost, RouteLost]
-- because: This stops no pod. The tests of package nodepath cause it, and the diagnosis quotes the event.
-  reasons: [NotReachableFromNode]
