@@ -28,6 +28,7 @@ import (
 const (
 	seeGateway   = "operate/no-traffic.md#the-gateway-does-not-answer"
 	seeOverlap   = "networks/cluster-traffic.md#a-subnet-that-overlaps-the-cluster"
+	seeRemarks   = "reference/reference.md#remarks"
 	seeLease     = "dhcp.md"
 	seeInsidePod = "networks/interfaces.md#changes-inside-the-pod"
 )
@@ -96,6 +97,9 @@ func sectionOf(reason string) string {
 		return seeLease
 	case claimdevices.ReasonAddressLost, claimdevices.ReasonRouteLost, claimdevices.ReasonInterfaceDown:
 		return seeInsidePod
+	}
+	if claimdevices.WeightOf(reason) != claimdevices.NoRemark {
+		return seeRemarks
 	}
 	return seeHealth
 }

@@ -41,7 +41,7 @@ type Collector struct{ sources atomic.Pointer[Sources] }
 func (c *Collector) Follow(s Sources) { c.sources.Store(&s) }
 
 func description() *prometheus.Desc {
-	return prometheus.NewDesc("cilium_networkdriver_unhealthy_pods",
+	return prometheus.NewDesc(prometheus.BuildFQName("cilium", "networkdriver", "unhealthy_pods"),
 		"Running pods that have an unhealthy device or a silent gateway, by cause, and by whether a tenant can cause that.",
 		[]string{"cause", "tenant_can_cause"}, nil)
 }
