@@ -79,9 +79,14 @@ func healthOf(h *tables.DeviceHealth) deviceHealth {
 		return deviceHealth{metav1.ConditionTrue, conditionHealthy, ""}
 	}
 	if h.Redundant {
-		return deviceHealth{metav1.ConditionTrue, claimdevices.ReasonBondDegraded, problem.Truncate(h.Message(), maxMessageLen)}
+		return stillHealthy(claimdevices.ReasonBondDegraded, h.Message())
 	}
 	return deviceHealth{metav1.ConditionFalse, h.Causes()[0], problem.Truncate(h.Message(), maxMessageLen)}
+}
+
+// stillHealthy reports something that leaves the traffic working.
+func stillHealthy(reason, message string) deviceHealth {
+	return deviceHealth{metav1.ConditionTrue, reason, problem.Truncate(message, maxMessageLen)}
 }
 
 // withNote puts a note, which may be empty, before the message. The end of a message is its fix.
@@ -98,7 +103,7 @@ func (h deviceHealth) withLease(lease *types.Lease) deviceHealth {
 	if lease == nil || lease.NotApplied == "" || h.Reason != conditionHealthy {
 		return h
 	}
-	return deviceHealth{metav1.ConditionTrue, claimdevices.ReasonLeaseNotApplied, problem.Truncate(lease.NotApplied, maxMessageLen)}
+	return stillHealthy(claimdevices.ReasonLeaseNotApplied, lease.NotApplied)
 }
 
 // withOverlap adds that the pod cannot reach a range of the cluster. The device stays healthy, because a new node can
@@ -117,7 +122,7 @@ func (h deviceHealth) withRemarks(remarks tables.Remarks) deviceHealth {
 	}
 	for _, r := range claimdevices.Remarks() {
 		if message := remarks[r.Reason]; message != "" {
-			return deviceHealth{metav1.ConditionTrue, r.Reason, problem.Truncate(message, maxMessageLen)}
+			return stillHealthy(r.Reason, message)
 		}
 	}
 	return h

@@ -35,7 +35,8 @@ func (e *Executor) MaintainLease(ctx context.Context, i podinterface.Interface) 
 	lease, err := e.deps.Leases.Successor(ctx, i.Row())
 	if errors.Is(err, types.ErrUnusableRenewal) {
 		message := aboutLease(i, problem.Report(err).Error())
-		return errors.Join(err, e.Remark(context.WithoutCancel(ctx), i.Stored(), claimdevices.ReasonLeaseNotApplied, message))
+		ctx = context.WithoutCancel(ctx) // The attempt may have used all of its time.
+		return errors.Join(err, e.Remark(ctx, i.Stored(), claimdevices.ReasonLeaseNotApplied, message))
 	}
 	if err != nil {
 		return err

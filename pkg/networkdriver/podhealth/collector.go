@@ -42,7 +42,7 @@ func (c *Collector) Follow(s Sources) { c.sources.Store(&s) }
 
 func description() *prometheus.Desc {
 	return prometheus.NewDesc(prometheus.BuildFQName("cilium", "networkdriver", "unhealthy_pods"),
-		"Running pods that have an unhealthy device or a silent gateway, by cause, and by whether a tenant can cause that.",
+		"Running pods with an unhealthy device or a silent gateway, by cause, and by whether a tenant can cause it.",
 		[]string{"cause", "tenant_can_cause"}, nil)
 }
 

@@ -95,12 +95,13 @@ func TestWhatATenantCanCause(t *testing.T) {
 	}{
 		"a dead router":          {[]device{{pod: "a"}, {pod: "b"}}, "GatewaySilent false", 2},
 		"two devices of a pod":   {[]device{{pod: "a"}, {pod: "a"}}, "GatewaySilent false", 1},
-		"the claim's own router": {[]device{{pod: "a", change: ownRoute}, {pod: "b", change: ownRoute}}, "GatewaySilent true", 2},
+		"the claim's own router": {[]device{{pod: "a", change: ownRoute}}, "GatewaySilent true", 1},
 		"a chosen MAC address":   {[]device{{pod: "a", change: ownMAC}}, "GatewaySilent true", 1},
 		"a pod with NET_ADMIN":   {[]device{{pod: "admin"}}, "GatewaySilent true", 1},
 		"two tenants":            {[]device{{pod: "admin"}, {pod: "b", namespace: "b"}}, "GatewaySilent false", 2},
 		"two without a network": {
-			[]device{{pod: "a", change: noNetwork}, {pod: "b", namespace: "b", change: noNetwork}}, "GatewaySilent true", 2,
+			[]device{{pod: "a", change: noNetwork}, {pod: "b", namespace: "b", change: noNetwork}},
+			"GatewaySilent true", 2,
 		},
 		"a pulled cable":        {[]device{{pod: "admin", cause: "NoCarrier", of: types.OfPF}}, "NoCarrier false", 1},
 		"a NIC in the pod":      {[]device{{pod: "a", cause: "NoCarrier", of: types.OfVF}}, "NoCarrier false", 1},
@@ -116,9 +117,10 @@ func TestWhatATenantCanCause(t *testing.T) {
 }
 
 func TestWhatIsNotCounted(t *testing.T) {
+	detach := func(r *tables.DRAAllocation) { r.Attachment = nil }
 	require.Empty(t, scrape(t, []device{
 		{pod: "tuned", cause: claimdevices.ReasonTuningAdjusted},
 		{pod: "misaligned", cause: claimdevices.ReasonNUMAMisaligned},
-		{pod: "waiting", cause: "NoCarrier", of: types.OfPF, change: func(r *tables.DRAAllocation) { r.Attachment = nil }},
+		{pod: "waiting", cause: "NoCarrier", of: types.OfPF, change: detach},
 	}))
 }

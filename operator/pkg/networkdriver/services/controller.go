@@ -207,8 +207,8 @@ func (c *controller) sync(ctx context.Context, name cache.ObjectName) error {
 // repeatEvents is shorter than the hour for which the API server keeps an event by default.
 const repeatEvents = 25 * time.Minute
 
-// warnWhileItHolds records an event, and examines the Service again before the event expires. The operator may not write
-// a Service's status, because that permission would also let it redirect the traffic of any address.
+// warnWhileItHolds records an event, and examines the Service again before the event expires. The operator may not
+// write a Service's status, because that permission would also let it redirect the traffic of any address.
 func (c *controller) warnWhileItHolds(service *corev1.Service, reason, message string) {
 	c.events.Event(service, corev1.EventTypeWarning, reason, message)
 	c.queue.AddAfter(cache.MetaObjectToName(service), repeatEvents)
