@@ -218,6 +218,11 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 		}
 		status.Pools = append(status.Pools, p)
 	}
+	for _, name := range []string{"ens1f0", "eth0", "eth1", "eth2"} {
+		if has(name) {
+			status.Interfaces = append(status.Interfaces, v2alpha1.HostInterface{Name: name, MTU: 1500})
+		}
+	}
 	status.Conditions = []metav1.Condition{condition(v2alpha1.ConditionReady, "")}
 	return status
 }

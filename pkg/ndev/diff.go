@@ -13,7 +13,7 @@ import (
 )
 
 func diffCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.Command {
-	var files []string
+	var files, accept []string
 	var recursive bool
 	cmd := &cobra.Command{
 		Use:        "diff -f FILE",
@@ -23,6 +23,7 @@ func diffCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.
 that would differ or could not restart. It changes nothing, skips other kinds, and sees no deletions.
 The exit status is 0 for no change, 2 for safe, 3 for unknown, 4 for harmful, and 1 if the command itself has failed.`,
 		Example: `  kubectl ndev diff -f networks/
+  kubectl ndev diff -f networks/ --accept storage=subnets,routes
   kubectl kustomize production | kubectl ndev diff -f -`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 || len(files) == 0 {
@@ -35,6 +36,10 @@ The exit status is 0 for no change, 2 for safe, 3 for unknown, 4 for harmful, an
 			if err != nil {
 				return safe(err)
 			}
+			accepted, err := diff.ParseAcceptance(accept, input)
+			if err != nil {
+				return safe(err)
+			}
 			read, scope, err := connectInScope(cmd, config)
 			if err != nil {
 				return err
@@ -43,7 +48,7 @@ The exit status is 0 for no change, 2 for safe, 3 for unknown, 4 for harmful, an
 			if err != nil {
 				return err
 			}
-			result, err := diff.Compare(cmd.Context(), cluster, read, scope.Driver, input)
+			result, err := diff.Compare(cmd.Context(), cluster, read, scope.Driver, input, accepted)
 			if err != nil {
 				return safe(err)
 			}
@@ -60,5 +65,7 @@ The exit status is 0 for no change, 2 for safe, 3 for unknown, 4 for harmful, an
 	cmd.Flags().StringSliceVarP(&files, "filename", "f", nil,
 		"A file or directory with networks, or - for standard input")
 	cmd.Flags().BoolVarP(&recursive, "recursive", "R", false, "Also read the subdirectories")
+	cmd.Flags().StringArrayVar(&accept, "accept", nil,
+		"A network whose effects on its nodes and pods are expected, as NAME, or as NAME=FIELD,... if only those may change")
 	return cmd
 }

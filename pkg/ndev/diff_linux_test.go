@@ -21,13 +21,13 @@ import (
 )
 
 // diff compares the network data, which kubectl has applied as before, with a file that has after.
-func (a *fakeAPI) diff(t *testing.T, before, after editedNetwork) *diff.Network {
+func (a *fakeAPI) diff(t *testing.T, before, after editedNetwork, flags ...string) *diff.Network {
 	a.objects[v2alpha1.NetworkResource][0].SetAnnotations(map[string]string{
 		"kubectl.kubernetes.io/last-applied-configuration": fmt.Sprintf(`{"spec": %s}`, before),
 	})
 	file := filepath.Join(t.TempDir(), "data.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(networkFile("data", string(after))), 0o600))
-	out, errOut, err := a.run("diff", "-f", file, "-o", "json")
+	out, errOut, err := a.run(append([]string{"diff", "-f", file, "-o", "json"}, flags...)...)
 	require.NotEqual(t, 1, ExitStatus(err), errOut)
 	var result diff.Result
 	require.NoError(t, json.Unmarshal([]byte(out), &result))
@@ -94,6 +94,7 @@ func TestDiffCallsNoHarmfulChangeSafe(t *testing.T) {
 
 func TestDiffNamesEffectsThatNoRecordShows(t *testing.T) {
 	const limited = `{pools: [a], bandwidth: {egress: 10M}}`
+	const ofTeamA = `{pools: [a], namespaceSelector: {matchLabels: {team: a}}}`
 	for name, test := range map[string]struct {
 		network, patch string
 		verdict        diff.Verdict
@@ -106,7 +107,15 @@ func TestDiffNamesEffectsThatNoRecordShows(t *testing.T) {
 		"no limit":     {limited, `bandwidth: null`, diff.Safe, "higher or no limit.*shop/app"},
 		"held gateway": {reused, `subnets: [{cidr: 10.0.0.0/24, gateway: 10.0.0.77}]`, diff.Harmful,
 			"gateway is in use: pod shop/other has the address 10.0.0.77"},
-		"held address": {reused, inSubnet(`exclude: [10.0.0.77]`), diff.Safe, "outside the new ranges.*10.0.0.77"},
+		"static range": {`{` + inSubnet(`staticRanges: [{from: 10.0.0.70, to: 10.0.0.79}]`) + `}`,
+			inSubnet(`staticRanges: [{from: 10.0.0.80, to: 10.0.0.89}]`), diff.Harmful, "leave staticRanges.*10.0.0.77"},
+		"all namespaces": {ofTeamA, `namespaceSelector: {matchLabels: null}`, diff.Safe, "open to all namespaces"},
+		"more namespaces": {ofTeamA, `namespaceSelector: {matchLabels: null, matchExpressions: [{key: team, operator: Exists}]}`,
+			diff.Safe, "open to more namespaces: other"},
+		"the nodes' LAN": {reused, `subnets: [{` + subnet + `}, {cidr: 192.0.2.0/24}]`, diff.Harmful,
+			"192.0.2.0/24 contains 192.0.2.5 of node1"},
+		"bypassed limit": {rdma, `{deviceClass: null, bandwidth: {egress: 1M}}`, diff.Harmful, "RDMA bypasses"},
+		"held address":   {reused, inSubnet(`exclude: [10.0.0.77]`), diff.Safe, "outside the new ranges.*10.0.0.77"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			api := newFakeAPI(t, os.DevNull)
@@ -115,6 +124,8 @@ func TestDiffNamesEffectsThatNoRecordShows(t *testing.T) {
 			require.NoError(t, err)
 			api.runsPod(before, class, config)
 			api.givePools()
+			api.add("namespaces", `{apiVersion: v1, kind: Namespace, metadata: {name: other, labels: {team: b}}}`)
+			api.patch("nodes", `{status: {addresses: [{type: InternalIP, address: 192.0.2.5}]}}`)
 			api.add(v2alpha1.AddressResource, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverAddress,
   metadata: {name: data.10.0.0.77},
   spec: {network: data, address: 10.0.0.77, state: InUse, namespace: shop, pod: {name: other}}}`)
@@ -122,5 +133,50 @@ func TestDiffNamesEffectsThatNoRecordShows(t *testing.T) {
 			require.Regexp(t, test.want, fmt.Sprint(n.Effects))
 			require.Equal(t, test.verdict, n.Verdict, n.Effects)
 		})
+	}
+}
+
+func TestDiffAcceptsOnlyWhatIsExpected(t *testing.T) {
+	const renumbered = `subnets: [{cidr: 10.0.9.0/24, gateway: 10.0.9.1}]`
+	for _, test := range []struct {
+		patch, accept string
+		verdict       diff.Verdict
+	}{
+		{renumbered, "data", diff.Safe},
+		{renumbered, "data=subnets,routes", diff.Safe},
+		{`{vlan: 7, ` + renumbered + `}`, "data=subnets", diff.Harmful},
+		{`{pools: [c], ` + renumbered + `}`, "data", diff.Harmful},
+		{`{namespaceSelector: {matchLabels: {team: b}}, ` + renumbered + `}`, "data", diff.Harmful},
+	} {
+		api := newFakeAPI(t, os.DevNull)
+		before := editedNetwork(`{"namespaceSelector": {}}`).with(t, nil, routed)
+		class, config, err := before.startPod(t)
+		require.NoError(t, err)
+		api.runsPod(before, class, config)
+		api.givePools()
+		after := before.with(t, nil, test.patch)
+		require.Equal(t, diff.Harmful, api.diff(t, before, after).Verdict, test)
+		n := api.diff(t, before, after, "--accept", test.accept)
+		require.Equal(t, test.verdict, n.Verdict, "%v: %+v", test, n)
+	}
+}
+
+func TestDiffNamesADrain(t *testing.T) {
+	api := newFakeAPI(t, os.DevNull)
+	before := editedNetwork(`{"namespaceSelector": {}}`).with(t, nil, routed)
+	class, config, err := before.startPod(t)
+	require.NoError(t, err)
+	api.runsPod(before, class, config)
+	api.givePools()
+	api.patch(v2alpha1.NodeConfigResource, `{spec: {pools: [{name: a, filter: {pfNames: [eth0]}}]},
+  status: {driverName: networkdriver.cilium.io, interfaces: [{name: eth0, mtu: 1500, vfs: 4, maxVFs: 8}]}}`)
+	for mtu, want := range map[int]string{
+		1500: "Network new: Safe", 9000: "eth0 gets the MTU 9000 only after these pods have stopped: pod shop/app",
+	} {
+		file := filepath.Join(t.TempDir(), "new.yaml")
+		spec := fmt.Sprintf("{namespaceSelector: {}, vlan: 9, mtu: %d, device: {sriov: {ifName: eth0}}}", mtu)
+		require.NoError(t, os.WriteFile(file, []byte(networkFile("new", spec)), 0o600))
+		out, errOut, _ := api.run("diff", "-f", file)
+		require.Contains(t, out, want, errOut)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/ndev/diff"
 )
 
@@ -24,6 +25,9 @@ func networkFile(name, spec string) string {
 
 func TestDiffReadsItsInput(t *testing.T) {
 	const pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: a}\n"
+	withKind := func(kind string) string {
+		return strings.Replace(networkFile("a", "{}"), v2alpha1.NetworkKind, kind, 1)
+	}
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "below"), 0o700))
 	for name, text := range map[string]string{
@@ -41,10 +45,29 @@ func TestDiffReadsItsInput(t *testing.T) {
 		networkFile(`""`, "{}"): "without a name",
 		networkFile("a", "{}") + "---\n" + networkFile("a", "{}"): "and again in",
 		strings.ToLower(networkFile("a", "{}")):                   "needs apiVersion: cilium.io/v2alpha1 and kind",
+		networkFile("a", "{}") + networkFile("b", "{}"):           `line 5: the key "apiVersion" is repeated; remove one, or separate`,
+		networkFile("a", "{vlan: 1, vlan: 2}"):                    `the key "vlan" is repeated`,
+		`{"kind": "a", "spec": {"vlan": 1, "vlan": 2}}`:           `the key "spec.vlan" is repeated`,
+		networkFile("a", "{}") + "\u2028---\u2028" + pod:          "has 2 objects, but kubectl reads only 1",
+		withKind("CiliumNetworkDriverNetwrok"):                    "and kind: CiliumNetworkDriverNetwork",
+		withKind("CilumNetworkDriverNetwork"):                     "and kind: CiliumNetworkDriverNetwork",
+		withKind("Network"):                                       "and kind: CiliumNetworkDriverNetwork",
+		withKind("CiliumNetworkDriverClusterConfigs"):             "and kind: CiliumNetworkDriverClusterConfig",
+		withKind("CiliumNetworkPolicy"):                           "the input has no",
 		networkFile("a", "{"):                                     "standard input",
 	} {
 		_, err := diff.ReadInput([]string{"-"}, false, strings.NewReader(text))
 		require.ErrorContains(t, err, want, text)
+	}
+}
+
+func TestDiffTakesValuesAsKubectl(t *testing.T) {
+	text := networkFile("a", "{vlan: 010, allowSpoofing: yes}") + "---\n" + networkFile("b", "{}")
+	for _, lineBreak := range []string{"\n", "\r\n", "\r"} {
+		in, err := diff.ReadInput([]string{"-"}, false, strings.NewReader(strings.ReplaceAll(text, "\n", lineBreak)))
+		require.NoError(t, err)
+		require.Len(t, in.Networks, 2)
+		require.Equal(t, map[string]any{"vlan": int64(8), "allowSpoofing": true}, in.Networks[0].Object["spec"])
 	}
 }
 
@@ -53,6 +76,7 @@ func (s *site) testDiff(t *testing.T) {
 		return "{namespaceSelector: {}, deviceClass: {}, device: {macvlan: {ifName: eth0}}, " + fields + "}"
 	}
 	const subnet = "subnets: [{cidr: 10.1.0.0/24}]"
+	const ofTeam = "namespaceSelector: {matchLabels: {team: blue}}"
 	lan := networkFile("lan", spec("vlan: 7, "+subnet))
 	s.apply(t, lan, networkFile("other", spec("vlan: 0, "+subnet)))
 	eventually(t, func(c *assert.CollectT) { require.Equal(c, 2, strings.Count(s.must(t, "list"), " 2/2")) })
@@ -65,7 +89,16 @@ func (s *site) testDiff(t *testing.T) {
 		{lan, 0, "Network lan: Unchanged"},
 		{networkFile("lan", spec("vlan: 7, mtu: 1400, "+subnet)), 2, "Network lan: Safe (changes mtu)"},
 		{networkFile("new", spec("vlan: 8, "+subnet)), 2, "Network new: Safe (new)"},
-		{strings.Replace(lan, "eth0", "eth1", 1), 3, "Unknown for node1, node2: only the node can tell"},
+		{strings.Replace(lan, "eth0", "eth1", 1), 2, "Network lan: Safe (changes device)"},
+		{strings.Replace(lan, "eth0", "eth9", 1), 4, "would stop serving: the node has no interface eth9"},
+		{strings.Replace(networkFile("new", spec("vlan: 8")), "eth0", "eth2", 1), 2,
+			"Warning for node2: the node would not serve the network: the node has no interface eth2"},
+		{strings.Replace(networkFile("new", spec("vlan: 8")), "macvlan", "ipvlan", 1), 4, "excludes ipvlan"},
+		{networkFile("new", spec("routes: [{to: 0.0.0.0/0}], vlan: 8, "+subnet)), 3, "whose eth0 has such a route"},
+		{networkFile("new", spec("vlan: 8, interface: {features: {nonsense: true}}")), 3, "if the NIC lacks nonsense"},
+		{strings.Replace(lan, "namespaceSelector: {}", ofTeam, 1), 3, "matches no namespace"},
+		{strings.Replace(lan, "namespaceSelector: {}", ofTeam, 1) +
+			"---\n{apiVersion: v1, kind: Namespace, metadata: {name: blue, labels: {team: blue}}}", 2, "Network lan: Safe"},
 		{networkFile("lan", spec("vlan: 7, mtu: 9000, "+subnet)), 4,
 			"Harmful for node1, node2: the node would stop serving: eth0 has the MTU 1500"},
 		{strings.Replace(lan, "{macvlan", `{nodeSelector: {matchLabels: {rack: "1"}}, macvlan`, 1), 4,
@@ -74,8 +107,9 @@ func (s *site) testDiff(t *testing.T) {
 		{networkFile("a", spec("vlan: 8, "+subnet)) + "---\n" + networkFile("b", spec("vlan: 8, "+subnet)), 4,
 			"network b has addresses"},
 		{networkFile("lan", spec("vlan: 9999")), 4, "the API server refuses"},
-		{networkFile("lan", spec("vlam: 7")), 4, "vlam"},
-		{networkFile("new", spec("vlam: 7")), 4, "vlam"},
+		{networkFile("lan", spec("vlna: 7")), 4,
+			`no field "spec.vlna"; correct its name or its indentation (the closest field there is vlan)`},
+		{networkFile("new", spec("subnets: [{cdir: 10.2.0.0/24}]")), 4, `no field "spec.subnets[0].cdir"`},
 	} {
 		file := filepath.Join(t.TempDir(), "networks.yaml")
 		require.NoError(t, os.WriteFile(file, []byte(test.file), 0o600))

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -26,7 +27,6 @@ import (
 
 	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/clusterdevices/outdated"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -52,6 +52,8 @@ const (
 
 // An edit is not named if it has one of these reasons.
 const reachesThePod, doesNotConcernIt = "reaches the pod", "does not concern it"
+
+const noReboot = "it will not survive a reboot of its node"
 
 // isUpdated is the reason for a setting that the agent changes in a running pod and in its record.
 const isUpdated = "is updated"
@@ -461,7 +463,7 @@ func TestEditUnderARunningPod(t *testing.T) {
 					requireCurrent(t)
 					return
 				}
-				if strings.HasPrefix(e.field, "device.") && e.field != "device.podCapabilities" {
+				if strings.HasPrefix(e.field, "device.") {
 					refusal = errors.New("the agent checks the device after it has resolved the network")
 				} else {
 					require.NotEqual(t, string(config), string(newConfig), "a new pod gets the same settings")
@@ -470,7 +472,7 @@ func TestEditUnderARunningPod(t *testing.T) {
 				for _, answer := range []string{pod, described} {
 					require.Contains(t, answer, e.want)
 					require.Contains(t, answer, "recreate")
-					require.Equal(t, refusal != nil, strings.Contains(answer, outdated.NoReboot), "%v: %s", refusal, answer)
+					require.Equal(t, refusal != nil, strings.Contains(answer, noReboot), "%v: %s", refusal, answer)
 				}
 				if refusal == nil {
 					api.runsPod(after, newClass, newConfig)
@@ -520,10 +522,42 @@ func TestWarningBeforeAReboot(t *testing.T) {
   spec: {config: [{opaque: {driver: networkdriver.cilium.io, parameters: %s}}]}}`, cmp.Or(test.now, plain)), class))
 		api.objects["deviceclasses"] = []*unstructured.Unstructured{class}
 		if pod, _ := api.ask(t); test.want == "" {
-			require.NotContains(t, pod, outdated.NoReboot, name)
+			require.NotContains(t, pod, noReboot, name)
 		} else {
-			require.Contains(t, pod, outdated.NoReboot+", because "+test.want, name)
+			require.Contains(t, pod, noReboot+", because "+test.want, name)
 		}
+	}
+}
+
+// The advice to recreate a pod comes first only if nothing speaks against the new pod.
+func TestAdviceForARunningPod(t *testing.T) {
+	const recreate, try, undo = "recreate the pod, or undo", "first see that a new pod", "first change what keeps"
+	shared := `{deviceClass: {}, device: {macvlan: {ifName: eth0}}, subnets: [{` + subnet + `}]}`
+	for name, test := range map[string]struct{ network, chosen, edit, cause, fix string }{
+		"lower MTU":     {shared, "", `mtu: 1400`, "its mtu is unset", recreate},
+		"higher MTU":    {shared, "", `mtu: 9000`, "eth0 has the MTU 1500", undo},
+		"capabilities":  {shared, "", `device: {podCapabilities: None}`, "container app has NET_RAW", undo},
+		"more of them":  {shared, "", `device: {podCapabilities: NetAdmin}`, "its device.podCapabilities", recreate},
+		"default route": {shared, "", `routes: [{to: 0.0.0.0/0}]`, "whose eth0 has such a route", try},
+		"converted":     {shared, `cni: {}`, `routes: [{to: 0.0.0.0/0}]`, "it lacks the network's route", recreate},
+		"feature":       {shared, "", `interface: {features: {nonsense: true}}`, "if the NIC lacks nonsense", try},
+		"strict":        {routed, "", `policy: {mode: Strict}`, "a Strict policy refuses container app", undo},
+		"prebound VF":   {routed, `userspace: true`, `bandwidth: {egress: 1M}`, "no kernel interface", undo},
+		"RDMA":          {routed, `rdma: true`, `bandwidth: {egress: 1M}`, "RDMA bypasses", undo},
+		"own MTU":       {routed, `mtu: 1500`, `mtu: 1400`, "more than the 1400", undo},
+	} {
+		api := newFakeAPI(t, os.DevNull)
+		network := editedNetwork(`{"namespaceSelector": {}}`).with(t, nil, test.network)
+		class, config, err := network.startPod(t)
+		require.NoError(t, err)
+		api.runsPod(network.with(t, nil, test.edit), class, editedNetwork(config).with(t, nil, cmp.Or(test.chosen, "{}")))
+		status := api.objects["ciliumnetworkdrivernodeconfigs"][0].Object["status"].(map[string]any)
+		if reported, hasWish := status["wishes"].([]v2alpha1.WishStatus); hasWish {
+			reported[0].NICs = []v2alpha1.NICStatus{{Manager: "macvlan", Name: "eth0", MaxMTU: 1500}}
+		}
+		pod, _ := api.ask(t)
+		assert.Contains(t, pod, test.cause, name)
+		assert.Contains(t, pod, test.fix, name)
 	}
 }
 

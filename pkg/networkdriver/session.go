@@ -243,7 +243,12 @@ func (s *session) buildRules() {
 	kernel := s.agent.rules()
 	rows := func() []*tables.DRAAllocation { return statedb.Collect(a.Allocations.All(a.DB.ReadTxn())) }
 	s.live = &live.Networks{API: a.networks, Changed: s.changes.Add}
-	s.Bandwidth = bandwidth.New(bandwidth.Params{Logger: s.log, Networks: s.live, Rows: rows, Changed: s.changes.Add})
+	s.Bandwidth = bandwidth.New(bandwidth.Params{
+		Logger: s.log, Networks: s.live, Rows: rows, Changed: s.changes.Add,
+		Remark: func(ctx context.Context, row *tables.DRAAllocation, reason, message string) error {
+			return s.manager.Executor.Remark(ctx, row, reason, message) // The executor is built later, from the rules.
+		},
+	})
 	s.drops = &drops.Monitor{
 		Logger: s.log, Rules: kernel, Limits: bandwidth.Counters{Logger: s.log}, Metric: a.metrics.drops,
 		Events: a.Events, Rows: rows,

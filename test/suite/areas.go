@@ -54,6 +54,7 @@ func clusters() []cluster {
 			{name: "leaving-multus", tests: []string{"TestMultusGuide"}},
 			{name: "trial", tests: []string{"TestTrial"}},
 			{name: "gitops", tests: []string{"TestNetworkFromGit", "TestLANFromGit", "TestTwoTeams", "TestIndependentNetworks"}},
+			{name: "edits", tests: []string{"TestEditsUnderAPod"}},
 			{name: "operations", tests: []string{"TestBackup", "TestAlerts", "TestDeadRouter"}},
 			{name: "records", tests: []string{"TestRecovery", "TestBothWaysToJoin"}},
 			{name: "lan", tests: []string{

@@ -4,11 +4,8 @@
 package diagnosis
 
 import (
-	"bytes"
-	"encoding/json"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -84,21 +81,14 @@ func (t *diagnoser) isNetworksGateway(s *resourceapi.AllocatedDeviceStatus, gate
 	if n != nil && n.Spec.Routers().Contains(gateway) {
 		return true
 	}
+	parameters := config
+	parameters.Joined = nil
+	isOfClaim := slices.Contains(parameters.Routers(), gateway)
 	if slices.ContainsFunc(config.Joined.Routes, func(r netsettings.Route) bool { return r.Via == gateway }) {
 		// These include the claim's own routes. Only the network shows whether it has their gateway too.
-		return !t.networksRead || !parametersName(s, gateway)
+		return !t.networksRead || !isOfClaim
 	}
 	// The record lacks the learned gateways, so those are the ones that no parameter names.
 	learns := gateway.Is4() && config.Joined.DHCP != nil || gateway.Is6() && config.Joined.SLAAC != nil
-	return learns && !parametersName(s, gateway)
-}
-
-// parametersName reports whether the address is in one of a device's parameters that can add routes.
-func parametersName(s *resourceapi.AllocatedDeviceStatus, address netip.Addr) bool {
-	var record struct {
-		Config struct{ Routes, CNI json.RawMessage }
-	}
-	_ = json.Unmarshal(s.Data.Raw, &record) // An invalid record names nothing.
-	parameters := slices.Concat(record.Config.Routes, record.Config.CNI)
-	return bytes.Contains(parameters, []byte(strconv.Quote(address.String())))
+	return learns && !isOfClaim
 }

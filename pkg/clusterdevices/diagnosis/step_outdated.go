@@ -39,12 +39,11 @@ func (t *diagnoser) compareWithNetworks(known outdated.Cluster) {
 			}
 			device := outdated.Device{
 				Claim: claim, Driver: key.Driver, Pool: key.Pool, Name: key.Device, Share: key.Share,
-				IsVirtualMachine: kubevirt.Of(t.pod).Exists(),
+				IsVirtualMachine: kubevirt.Of(t.pod).Exists(), Pod: t.pod,
 			}
 			if use.Network == "" || !t.networksRead {
-				for _, refusal := range outdated.ClassRefusal(device, known) {
-					t.outdated = append(t.outdated, Finding{Kind: Fault, See: seeChanges,
-						Do: recreate + ", or undo the change", What: "the pod runs, but " + refusal})
+				if refusals := outdated.ClassRefusal(device, known); len(refusals) > 0 {
+					t.outdated = append(t.outdated, findingOf("the pod runs, but ", refusals, recreate))
 				}
 				continue
 			}
@@ -52,29 +51,34 @@ func (t *diagnoser) compareWithNetworks(known outdated.Cluster) {
 			network := t.networks[use.Network]
 			if network == nil {
 				t.outdated = append(t.outdated, Finding{Kind: Fault, See: seeChanges,
-					What: subject + ": it has been deleted; the pod keeps its device, but " + outdated.NoReboot,
+					What: subject + ": " + outdated.NetworkDeleted().Text,
 					Do:   "create the network again, or " + recreate + " without it"})
 				continue
 			}
-			differences := outdated.Differences(device, network, known)
-			fix := recreate + ", or undo the change"
-			if !outdated.CanBeRecreated(differences) {
-				fix = "undo the change, or first change what the pod asks for, and only then " + recreate
-			}
-			if len(differences) > 0 {
-				t.outdated = append(t.outdated, Finding{Kind: kindOfDifferences(differences), See: seeChanges, Do: fix,
-					What: subject + " has changed since the pod started: " + strings.Join(differences, "; ")})
+			if differences := outdated.Differences(device, network, known); len(differences) > 0 {
+				t.outdated = append(t.outdated,
+					findingOf(subject+" has changed since the pod started: ", differences, recreate))
 			}
 		}
 	}
 	slices.SortStableFunc(t.outdated, func(a, b Finding) int { return strings.Compare(a.What, b.What) })
 }
 
-func kindOfDifferences(differences []string) Kind {
-	if slices.ContainsFunc(differences, func(d string) bool { return strings.Contains(d, outdated.NoReboot) }) {
-		return Fault
+// findingOf advises to recreate the pod only if nothing speaks against its replacement.
+func findingOf(introduction string, differences outdated.List, recreate string) Finding {
+	f := Finding{Kind: Outdated, See: seeChanges, What: introduction + strings.Join(differences.Texts(), "; ")}
+	if differences.FailsAfterReboot() || differences.Recreated() == outdated.Fails {
+		f.Kind = Fault
 	}
-	return Outdated
+	switch differences.Recreated() {
+	case outdated.Starts:
+		f.Do = recreate + ", or undo the change"
+	case outdated.MayFail:
+		f.Do = "undo the change, or first see that a new pod like this one starts, and only then " + recreate
+	case outdated.Fails:
+		f.Do = "undo the change, or first change what keeps a new pod from starting, and only then " + recreate
+	}
+	return f
 }
 
 // checkOutdated reports each setting in which the pod differs from its network.

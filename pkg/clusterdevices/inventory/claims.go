@@ -5,10 +5,10 @@ package inventory
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimconfig"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/traffic"
@@ -105,13 +106,12 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 	c := &r.Config
 	u.Network = intern(c.Network)
 	u.Settings = settingsOf(c)
-	u.vf = c.PFShare.VF
-	u.VLAN = int(c.VLAN)
-	if c.Joined != nil {
-		u.VLAN = c.Joined.VLAN
-		u.EgressLimit = c.Joined.Bandwidth.Egress
-		u.IngressLimit = c.Joined.Bandwidth.Ingress
+	if c.PFShare != nil {
+		u.vf = c.PFShare.VF
 	}
+	u.VLAN = c.VLAN()
+	u.EgressLimit = c.Bandwidth().Egress
+	u.IngressLimit = c.Bandwidth().Ingress
 	return string(r.PodUID)
 }
 
@@ -161,16 +161,20 @@ func AllAddresses(given, learned []string) []string {
 }
 
 // settingsOf returns the value for [Use.Settings].
-func settingsOf(c *claimdevices.Config) (settings []string) {
-	for _, s := range []struct{ name, value, unset string }{
-		{"mac", string(c.MAC), ""}, {"mtu", strconv.Itoa(int(c.MTU)), "0"}, {"bond", string(c.Bond), ""},
-		{"routes", string(c.Routes), ""}, {"rdma", strconv.FormatBool(c.RDMA), "false"},
-		{"interfaceSysctlIPv4", string(c.InterfaceSysctlIPv4), ""}, {"interfaceSysctlIPv6", string(c.InterfaceSysctlIPv6), ""},
-	} {
-		if s.value != s.unset {
-			settings = append(settings, s.name+"="+s.value)
+func settingsOf(c *claimconfig.DeviceConfig) (settings []string) {
+	add := func(name string, isSet bool, value any) {
+		if isSet {
+			text, _ := json.Marshal(value) // It comes from JSON.
+			settings = append(settings, name+"="+string(text))
 		}
 	}
+	add("mac", c.MAC != "", c.MAC)
+	add("mtu", c.PodMTU != 0, c.PodMTU)
+	add("bond", c.Bond != nil, c.Bond)
+	add("routes", len(c.Routes) > 0, c.Routes)
+	add("rdma", c.RDMA, c.RDMA)
+	add("interfaceSysctlIPv4", len(c.InterfaceSysctlIPv4) > 0, c.InterfaceSysctlIPv4)
+	add("interfaceSysctlIPv6", len(c.InterfaceSysctlIPv6) > 0, c.InterfaceSysctlIPv6)
 	return settings
 }
 

@@ -4,7 +4,6 @@
 package outdated
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -82,10 +81,8 @@ func (a addressing) routeDifferences(subnets []v2alpha1.NetworkSubnet) (found []
 
 // describe returns the routes in words. It omits the preferred routes that the claim has chosen itself.
 func (a addressing) describe(routes []netsettings.Route) (texts []string) {
-	var ofClaim []netsettings.Route
-	_ = json.Unmarshal(a.Routes, &ofClaim) // It is empty if the claim has no routes.
 	for _, r := range routes {
-		if r.Preferred && slices.ContainsFunc(ofClaim, func(own netsettings.Route) bool { return own.To == r.To }) {
+		if r.Preferred && slices.ContainsFunc(a.Routes, func(own netsettings.Route) bool { return own.To == r.To }) {
 			continue
 		}
 		text := "route to " + r.To.String()

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -30,29 +31,32 @@ type Device struct {
 	Driver, Pool, Name, Share string
 	// IsVirtualMachine is true if the device's pod is known to run a virtual machine.
 	IsVirtualMachine bool
+	// Pod is nil if the caller has not read it.
+	Pod *corev1.Pod
 }
 
-// Differences returns a sentence for each setting in which a prepared device differs from its network.
-func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known Cluster) (found []string) {
+// Differences returns each setting in which a prepared device differs from its network, and what follows from them.
+func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known Cluster) (found List) {
 	r, request := d.read()
 	if r.Joined == nil || r.BondMember > 0 {
 		return nil
 	}
 	if !admits(network, d.Claim.Namespace, known) {
-		found = append(found, "the network's namespaceSelector no longer admits its namespace, so "+NoReboot+
-			noRestart)
+		found = append(found, Difference{FailsAfterReboot: true, Recreated: Fails,
+			Text: "the network's namespaceSelector no longer admits its namespace, so " + noReboot + ", and " + noRestart})
 	}
 	node, pool, _ := strings.Cut(d.Pool, "/")
 	spec, ifName, err := netsettings.OnPool(&network.Spec, pool)
 	if err != nil {
-		return append(found, fmt.Sprintf(
-			"its device is of the pool %s, which the network's pools or rails no longer list, so %s", pool, NoReboot))
+		found = append(found, Difference{FailsAfterReboot: true, Text: fmt.Sprintf(
+			"its device is of the pool %s, which the network's pools or rails no longer list, so %s", pool, noReboot)})
+		return append(found, d.notServed(found, network, known)...)
 	}
 	wanted := netsettings.Of(spec)
 	wanted.RailIfName = ifName
 	if r.Joined.VLAN != wanted.VLAN {
-		found = append(found,
-			fmt.Sprintf("it is %s, but the network is now %s", inVLAN(r.Joined.VLAN), inVLAN(wanted.VLAN)))
+		found = append(found, differing(
+			fmt.Sprintf("it is %s, but the network is now %s", inVLAN(r.Joined.VLAN), inVLAN(wanted.VLAN)))...)
 	}
 	r.ignoreWhatIsNotApplied(wanted)
 	had := d.fieldsOf(*r.Joined, r.addressHolder())
@@ -61,8 +65,14 @@ func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known C
 	had.add("deviceClass", allocated)
 	now.add("deviceClass", class)
 	addresses := addressing{r, &network.Spec, spec, func() labels.Set { return known.OfNode(node) }}
-	return slices.Concat(found, compare(had, now), addresses.differences(), ClassRefusal(d, known),
-		d.deviceRefusal(spec, known), d.refusals(r, request, spec), addresses.refusals(func() string { return d.rule(known) }))
+	found = slices.Concat(found, differing(compare(had, now)...), differing(addresses.differences()...),
+		ClassRefusal(d, known), d.deviceRefusal(r, spec, known), d.macRefusal(r, request, spec),
+		addresses.refusals(func() string { return d.rule(known) }))
+	// A running pod follows the limit, and can have an MTU of its own. Those differ only if the device cannot have them.
+	if len(found) > 0 || r.Joined.Bandwidth != wanted.Bandwidth || r.Joined.MTU != int(spec.MTU) {
+		found = append(found, d.newFit(r, request, network, spec, known).differences()...)
+	}
+	return append(found, d.notServed(found, network, known)...)
 }
 
 // isNamedAfter reports whether an interface has the rail's name, which a claim's further devices get with a number.
@@ -90,7 +100,7 @@ func (d Device) read() (prepared record, request string) {
 	for _, s := range d.Claim.Status.Devices {
 		if s.Driver == d.Driver && s.Pool == d.Pool && s.Device == d.Name && ptr.Deref(s.ShareID, "") == d.Share &&
 			!slices.ContainsFunc(s.Conditions, isNotPrepared) {
-			prepared = record(claimdevices.ReadRecord(&s).Config)
+			prepared = newRecord(claimdevices.ReadRecord(&s))
 		}
 	}
 	for _, r := range d.Claim.Status.Allocation.Devices.Results {

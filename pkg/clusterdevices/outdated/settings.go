@@ -14,14 +14,28 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimconfig"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
 )
 
 // record is what a device was prepared with.
-type record claimdevices.Config
+type record struct {
+	claimconfig.DeviceConfig
+	manager string
+	// isPrebound is true if the host, and not the claim, has given the device a userspace driver.
+	isPrebound bool
+}
+
+func newRecord(stored claimconfig.Record) record {
+	function := claimdevices.PCIFunctionOf(stored)
+	lacksInterface := stored.Config.Userspace ||
+		stored.Manager == devicekind.SRIOV && function.PCIAddr != "" && function.KernelIfName == ""
+	return record{stored.Config, stored.Manager.String(), lacksInterface && stored.Config.Driver == ""}
+}
 
 // addressHolder says whose a device's addresses are. A record shows that by their reservation, not by a setting.
 type addressHolder struct{ isVirtualMachine, isReserved bool }
@@ -93,7 +107,7 @@ func (d Device) fieldsOf(n netsettings.Network, holder addressHolder) fields {
 // ignoreWhatIsNotApplied copies those settings from the record that a new pod with the same claim would not get either.
 func (r record) ignoreWhatIsNotApplied(now *netsettings.Network) {
 	had := r.Joined
-	if r.MTU != 0 {
+	if r.PodMTU != 0 {
 		now.MTU = had.MTU
 	}
 	if !r.RDMA {
@@ -112,14 +126,18 @@ func (r record) ignoreWhatIsNotApplied(now *netsettings.Network) {
 // are zero if the request has another class.
 func (d Device) classSettings(request string, network *v2alpha1.CiliumNetworkDriverNetwork,
 ) (had, now v2alpha1.NetworkDeviceClass) {
-	if network.Spec.DeviceClass == nil ||
-		claimdevices.ClassByRequest(d.Claim)[request] != blueprint.ClassName(network.Name) {
+	if !d.hasOwnClass(request, network) {
 		return had, now
 	}
 	decodeAll(d.parameters(resourceapi.AllocationConfigSourceClass, request), &had)
 	now = *network.Spec.DeviceClass
 	now.PodIfName = network.ClassIfName()
 	return had, now
+}
+
+func (d Device) hasOwnClass(request string, network *v2alpha1.CiliumNetworkDriverNetwork) bool {
+	return network.Spec.DeviceClass != nil &&
+		claimdevices.ClassByRequest(d.Claim)[request] == blueprint.ClassName(network.Name)
 }
 
 func decodeAll(parameters [][]byte, into any) {

@@ -16,12 +16,14 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+	kubejson "sigs.k8s.io/json"
 )
 
 // MaxMiB limits the size of all files together.
@@ -114,13 +116,26 @@ func (r *reader) read(name string, from io.Reader) error {
 	if r.remaining < 0 {
 		return fmt.Errorf("%s: the input is larger than %d MiB; leave out the unrelated objects", name, MaxMiB)
 	}
-	documents, err := decode(data)
-	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	r.add(name, documents, nil)
-	return nil
+	_, objects, err := Parse(name, data)
+	r.objects = append(r.objects, objects...)
+	return err
 }
+
+// Parse returns the objects of one file, which is a YAML or JSON stream in UTF-8, or in UTF-16 as Windows PowerShell
+// writes it. It also returns the file's text in UTF-8, with a line feed for each line break.
+func Parse(name string, data []byte) (text []byte, _ []Object, _ error) {
+	text, _, err := transform.Bytes(transform.Chain(unicode.BOMOverride(transform.Nop), encoding.UTF8Validator), data)
+	text = lineBreak.ReplaceAll(text, []byte("\n"))
+	if err != nil { // The text now ends before the invalid byte.
+		return nil, nil, fmt.Errorf("%s: line %d is not valid UTF-8; save the file as UTF-8", name,
+			bytes.Count(text, []byte("\n"))+1)
+	}
+	var r reader
+	r.add(name, decode(text), nil)
+	return text, r.objects, nil
+}
+
+var lineBreak = regexp.MustCompile(`\r\n?`)
 
 // add flattens lists. The API server omits the type of a list's items, so they inherit it from the list.
 func (r *reader) add(file string, value any, inherited map[string]any) {
@@ -147,16 +162,27 @@ func (r *reader) add(file string, value any, inherited map[string]any) {
 	r.objects = append(r.objects, object)
 }
 
-// decode returns the documents of a YAML or JSON stream in UTF-8, or in UTF-16 as Windows PowerShell writes it.
-func decode(data []byte) ([]any, error) {
-	data, _, err := transform.Bytes(transform.Chain(unicode.BOMOverride(transform.Nop), encoding.UTF8Validator), data)
-	if err != nil { // The data now ends before the invalid byte.
-		return nil, fmt.Errorf("line %d is not valid UTF-8; save the file as UTF-8", bytes.Count(data, []byte("\n"))+1)
+// decode returns the documents of a stream, with an [*InvalidDocument] for each that cannot be decoded.
+func decode(text []byte) []any {
+	documents, err := DecodeJSON(text)
+	if err != nil {
+		return decodeYAML(text)
 	}
-	if documents, err := DecodeJSON(data); err == nil {
-		return documents, nil
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	for i := range documents {
+		var raw json.RawMessage
+		_ = decoder.Decode(&raw) // DecodeJSON has read the same values.
+		repeated, _ := kubejson.UnmarshalStrict(raw, new(any), kubejson.DisallowDuplicateFields)
+		if len(repeated) == 0 {
+			continue
+		}
+		err := repeated[0]
+		if field, isField := err.(kubejson.FieldError); isField {
+			err = fmt.Errorf("the key %.128q is repeated; remove one", field.FieldPath())
+		}
+		documents[i] = &InvalidDocument{string(raw), err}
 	}
-	return decodeYAML(data), nil
+	return documents
 }
 
 // DecodeJSON returns the values of a JSON stream. Numbers keep their text.

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-// Package diff says what applying networks would do. It has no rule of its own: package provision makes the dry run
-// and finds conflicts, and package networkreport judges the nodes and the pods by the old and by the new spec.
+// Package diff says what applying networks would do. Package provision makes the dry run and finds conflicts, package
+// forecast predicts the NodeConfigs, and package networkreport judges the nodes and the pods by the old and by the new
+// spec.
 package diff
 
 import (
@@ -12,10 +13,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
-	"github.com/cilium/networkdriver/pkg/ndev/networkreport"
 	"github.com/cilium/networkdriver/pkg/ndev/provision"
 )
 
@@ -25,7 +24,7 @@ type Verdict string
 const (
 	// Unchanged means that the spec stays as it is.
 	Unchanged Verdict = "Unchanged"
-	// Safe means that no node stops serving, no pod differs, and nothing conflicts.
+	// Safe means that no node stops serving, no pod differs, and nothing conflicts, apart from what was accepted.
 	Safe Verdict = "Safe"
 	// Unknown means that no harm is known, but only a node can decide, or the caller may not read enough.
 	Unknown Verdict = "Unknown"
@@ -33,9 +32,13 @@ const (
 	Harmful Verdict = "Harmful"
 )
 
+func rank(v Verdict) int { return slices.Index([]Verdict{Unchanged, Safe, Unknown, Harmful}, v) }
+
 func worse(a, b Verdict) Verdict {
-	order := []Verdict{Unchanged, Safe, Unknown, Harmful}
-	return order[max(slices.Index(order, a), slices.Index(order, b))]
+	if rank(b) > rank(a) {
+		return b
+	}
+	return a
 }
 
 // Result is the result of "kubectl ndev diff".
@@ -68,11 +71,13 @@ type Effect struct {
 	What    string   `json:"what"`
 	Nodes   []string `json:"nodes,omitempty"`
 	Pods    []string `json:"pods,omitempty"`
+	// Acceptable is true if a planned change can have the effect, and Accepted if the caller has expected it.
+	Acceptable bool `json:"acceptable,omitempty"`
+	Accepted   bool `json:"accepted,omitempty"`
 }
 
 // add joins the effects that have the same text.
 func (n *Network) add(e Effect) {
-	n.Verdict = worse(n.Verdict, e.Verdict)
 	i := slices.IndexFunc(n.Effects, func(known Effect) bool { return known.What == e.What })
 	if i < 0 {
 		n.Effects = append(n.Effects, e)
@@ -85,26 +90,13 @@ func (n *Network) add(e Effect) {
 
 // Compare judges the networks of the input as if all were applied together. It changes nothing.
 func Compare(ctx context.Context, cluster *provision.Cluster, read *reader.Reader, driver string, in *Input,
+	accepted Acceptance,
 ) (*Result, error) {
 	reviews, err := cluster.Review(ctx, in.Networks)
 	if err != nil {
 		return nil, err
 	}
-	var present, next []*v2alpha1.CiliumNetworkDriverNetwork
-	for _, r := range reviews {
-		if !r.Changes() {
-			continue
-		}
-		next = append(next, r.After)
-		if r.Before != nil {
-			present = append(present, r.Before)
-		}
-	}
-	before, err := preview(ctx, read, driver, present)
-	if err != nil {
-		return nil, err
-	}
-	after, err := preview(ctx, read, driver, next)
+	f, err := readFacts(ctx, cluster, read, driver, in, reviews)
 	if err != nil {
 		return nil, err
 	}
@@ -113,17 +105,10 @@ func Compare(ctx context.Context, cluster *provision.Cluster, read *reader.Reade
 		Verdict:  Unchanged, Skipped: in.Skipped,
 	}
 	for _, r := range reviews {
-		n := judge(r, before, after)
+		n := f.judge(r)
+		n.conclude(accepted)
 		result.Networks = append(result.Networks, n)
 		result.Verdict = worse(result.Verdict, n.Verdict)
 	}
 	return result, nil
-}
-
-func preview(ctx context.Context, read *reader.Reader, driver string, networks []*v2alpha1.CiliumNetworkDriverNetwork,
-) (*networkreport.Preview, error) {
-	if len(networks) == 0 {
-		return &networkreport.Preview{}, nil
-	}
-	return networkreport.ReadPreview(ctx, read, driver, networks)
 }

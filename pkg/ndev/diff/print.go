@@ -36,11 +36,16 @@ func (r *Result) Print(w io.Writer) error {
 			label := string(e.Verdict)
 			if e.Verdict == Safe {
 				label = "Warning"
+			} else if e.Accepted {
+				label = "Accepted"
 			}
 			if names := slices.Concat(e.Nodes, e.Pods); len(names) > 0 {
 				label += " for " + advice.Some(names)
 			}
 			line("  %s: %s", label, e.What)
+		}
+		if n.isAcceptable() {
+			line("  If you expect these effects, add --accept %s", n.acceptance())
 		}
 	}
 	var skipped []string
@@ -54,4 +59,17 @@ func (r *Result) Print(w io.Writer) error {
 	line("Verdict: %s. The command sees no deletion of a network that the input lacks.", r.Verdict)
 	_, err := io.WriteString(w, out.String())
 	return err
+}
+
+// isAcceptable reports whether the flag --accept would make the network's verdict Safe.
+func (n *Network) isAcceptable() bool {
+	return rank(n.Verdict) > rank(Safe) &&
+		!slices.ContainsFunc(n.Effects, func(e Effect) bool { return e.Verdict != Safe && !e.Acceptable })
+}
+
+func (n *Network) acceptance() string {
+	if len(n.Fields) == 0 {
+		return n.Name
+	}
+	return n.Name + "=" + strings.Join(n.Fields, ",")
 }

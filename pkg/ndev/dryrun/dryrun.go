@@ -21,6 +21,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/plan"
@@ -158,10 +159,7 @@ func (c *Cluster) prepare(template *resourceapi.ResourceClaimTemplate, earlier [
 	if slices.ContainsFunc(earlier, d.sharesMAC) {
 		return d, fmt.Errorf("mac: the pod has %s twice in one VLAN of a parent; choose another address", d.Config.MAC)
 	}
-	if d.Config.Driver != "" {
-		err = d.Config.CheckUserspace()
-	}
-	return d, cmp.Or(err, d.Config.CheckLink())
+	return d, devicefit.Check(d.Config, devicefit.Device{}).Err()
 }
 
 func (c *Cluster) join(d Device, namespace string, earlier []Device) (types.DeviceConfig, error) {

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/cilium/networkdriver/pkg/clusterdevices/outdated"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -97,6 +98,8 @@ type Pod struct {
 	State string `json:"state"`
 	// Outdated lists the settings in which the device differs from the network, until the pod is recreated.
 	Outdated []string `json:"outdated,omitempty"`
+	// Differences is the typed form of Outdated.
+	Differences outdated.List `json:"-"`
 }
 
 // Node is a node that is configured for a network.

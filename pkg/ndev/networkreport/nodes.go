@@ -34,6 +34,9 @@ func (s *survey) readConfigs(ctx context.Context) {
 	err := s.read.NodeConfigs(ctx, "", func(c *nodeConfig) {
 		c.ManagedFields = nil
 		c.Status.SkippedDevices = nil // These are most of its size.
+		if s.foresee != nil {
+			c = s.foresee(c)
+		}
 		configs[c.Name] = c
 		insert(&s.drivers, cmp.Or(s.Driver, c.Status.DriverName))
 	})

@@ -17,8 +17,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
-// differences returns the value for [Pod.Outdated], which only a description shows.
-func (s *survey) differences(claim *resourceapi.ResourceClaim, key inventory.Key, e *entry) []string {
+// differences returns the value for [Pod.Differences], which only a description shows.
+func (s *survey) differences(claim *resourceapi.ResourceClaim, key inventory.Key, e *entry) outdated.List {
 	if !s.isDetailed() || e.hidden {
 		return nil
 	}

@@ -21,10 +21,15 @@ type Preview struct {
 	Unread   []string
 }
 
-// ReadPreview judges the present nodes and the pods of all namespaces by these networks, which need not exist. A node
-// that does not have a network's device yet is missing from its description.
-func ReadPreview(ctx context.Context, read *reader.Reader, driver string, networks []*network) (*Preview, error) {
-	s := &survey{Scope: Scope{AllNamespaces: true, Driver: driver}, read: read, assumed: map[string]*network{}}
+// ReadPreview judges the nodes and the pods of all namespaces by these networks, which need not exist. foresee returns
+// a NodeConfig as it would be with them, and may be nil. A node that lacks a network's wish is missing from its
+// description.
+func ReadPreview(ctx context.Context, read *reader.Reader, driver string, networks []*network,
+	foresee func(*nodeConfig) *nodeConfig,
+) (*Preview, error) {
+	s := &survey{
+		Scope: Scope{AllNamespaces: true, Driver: driver}, read: read, assumed: map[string]*network{}, foresee: foresee,
+	}
 	for _, n := range networks {
 		s.assumed[n.Name] = n
 	}

@@ -51,6 +51,8 @@ type survey struct {
 	only string
 	// assumed has the networks to report in place of those of the cluster, or is nil.
 	assumed map[string]*network
+	// foresee, if not nil, replaces each NodeConfig.
+	foresee func(*nodeConfig) *nodeConfig
 	// onClaim may be nil.
 	onClaim  func(*resourceapi.ResourceClaim)
 	networks map[string]*entry
@@ -356,9 +358,10 @@ func (s *survey) addClaim(claim *resourceapi.ResourceClaim) {
 		}
 		if e := s.networks[name]; e != nil {
 			insert(&e.DNSServers, use.DNSServers...)
+			differences := s.differences(claim, key, e)
 			e.Pods = append(e.Pods, Pod{
 				use.Namespace, use.Pod, key.Node(), use.Interface, use.Addresses, use.Learned, use.MAC,
-				stateOf(key, use), s.differences(claim, key, e),
+				stateOf(key, use), differences.Texts(), differences,
 			})
 		}
 	}

@@ -99,9 +99,17 @@ func (s *state) checkOverlap(before, after *network) error {
 	return nil
 }
 
-// checkRanges refuses to give pods a whole subnet of the nodes' own LAN. No probe finds a host that sleeps, or a lease
-// that its DHCP server will give out later. before is nil for a new network.
+// checkRanges refuses to give pods a whole subnet of the nodes' own LAN. before is nil for a new network.
 func (s *state) checkRanges(before, after *network) error {
+	if cause := s.coveredLAN(before, after); cause != "" {
+		return fmt.Errorf("--subnet: %s; add a --range FIRST-LAST that no other host and no DHCP server uses", cause)
+	}
+	return nil
+}
+
+// coveredLAN names a new subnet without ranges that contains a node, or returns "". No probe finds a host of that LAN
+// that sleeps, or a lease that its DHCP server will give out later.
+func (s *state) coveredLAN(before, after *network) string {
 	for _, subnet := range after.Spec.Subnets {
 		cidr := subnet.Prefix()
 		wasWhole := func(old v2alpha1.NetworkSubnet) bool { return len(old.Ranges) == 0 && old.Prefix() == cidr }
@@ -110,13 +118,12 @@ func (s *state) checkRanges(before, after *network) error {
 		}
 		for _, a := range slices.SortedFunc(maps.Keys(s.addresses()), netip.Addr.Compare) {
 			if cidr.Contains(a) {
-				return fmt.Errorf("--subnet: %s contains %s of %s, so pods could take the addresses of that LAN's "+
-					"hosts; add a --range FIRST-LAST that no other host and no DHCP server uses",
+				return fmt.Sprintf("%s contains %s of %s, so pods could take the addresses of that LAN's hosts",
 					cidr, a, s.addresses()[a])
 			}
 		}
 	}
-	return nil
+	return ""
 }
 
 // checkAddresses warns of the hosts and the Services that have addresses of the network.

@@ -34,7 +34,7 @@ func (c *Cluster) checkResets(ctx context.Context, p *plan, configs map[string]*
 	if len(nodes) == 0 {
 		return nil
 	}
-	switch pods, err := c.podsOnPF(ctx, p.driver, pf.IfName, nodes); {
+	switch pods, err := c.PodsOnPF(ctx, p.driver, pf.IfName, nodes); {
 	case err != nil:
 		return []string{fmt.Sprintf("A change of %s waits for the pods that use it, which are unknown: %v.", pf.IfName, err)}
 	case len(pods) > 0:
@@ -44,8 +44,8 @@ func (c *Cluster) checkResets(ctx context.Context, p *plan, configs map[string]*
 	return nil
 }
 
-// podsOnPF names the pods on the nodes that have a VF or a subinterface of the PF.
-func (c *Cluster) podsOnPF(ctx context.Context, driver, pf string, nodes sets.Set[string]) (pods []string, _ error) {
+// PodsOnPF names the pods on the nodes that have a VF or a subinterface of the PF.
+func (c *Cluster) PodsOnPF(ctx context.Context, driver, pf string, nodes sets.Set[string]) (pods []string, _ error) {
 	devices := sets.New[inventory.Key]()
 	err := c.read.Slices(ctx, driver, "", func(s *resourceapi.ResourceSlice) {
 		for _, d := range s.Spec.Devices {

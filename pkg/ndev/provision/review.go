@@ -7,14 +7,19 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 
+	"go4.org/netipx"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 )
 
@@ -27,6 +32,8 @@ type Review struct {
 	Nodes []string
 	// Refusals are the causes for which the API server, create or set would refuse the network.
 	Refusals, Warnings []string
+	// Unreserved names the addresses in use that leave staticRanges, and that any pod can then get.
+	Unreserved []string
 }
 
 // Changes reports whether the cluster would have another spec afterwards.
@@ -68,7 +75,11 @@ func (c *Cluster) dryRun(ctx context.Context, file *unstructured.Unstructured) (
 	}
 	applied, err := c.applyDry(ctx, current, file)
 	if isRefusal(err) {
-		r.Refusals = []string{"the API server refuses the network: " + err.Error()}
+		// Only a field that this program knows can be missing from an older CRD.
+		r.Refusals = mistypedFields("", file.Object, reflect.TypeFor[network]())
+		if r.Refusals == nil {
+			r.Refusals = []string{"the API server refuses the network: " + err.Error()}
+		}
 		return r, nil
 	}
 	if err != nil {
@@ -119,7 +130,9 @@ func (c *Cluster) checkTogether(ctx context.Context, changed []*Review) error {
 		if err := s.checkOverlap(r.Before, r.After); err != nil {
 			r.Refusals = append(r.Refusals, err.Error())
 		}
-		if r.Before == nil || growsRanges(r.Before, r.After) {
+		if cause := s.coveredLAN(r.Before, r.After); cause != "" {
+			r.Refusals = append(r.Refusals, cause+"; give the subnet ranges that no other host and no DHCP server uses")
+		} else if r.Before == nil || growsRanges(r.Before, r.After) {
 			r.Warnings = c.checkAddresses(ctx, s, r.After.DeepCopy()) // The check may change its argument.
 		}
 		if err := c.reviewHeldAddresses(ctx, r); err != nil {
@@ -138,7 +151,34 @@ func (c *Cluster) reviewHeldAddresses(ctx context.Context, r *Review) error {
 	if refusal != "" {
 		r.Refusals = append(r.Refusals, "the gateway is in use: "+refusal)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return c.reviewStaticRanges(ctx, r)
+}
+
+func (c *Cluster) reviewStaticRanges(ctx context.Context, r *Review) error {
+	staticOf := func(n *network) *netipx.IPSet {
+		var ranges []string
+		for _, subnet := range n.Spec.Subnets {
+			for _, static := range subnet.StaticRanges {
+				ranges = append(ranges, static.From+"-"+static.To)
+			}
+		}
+		return ipspec.ValidSet(ranges)
+	}
+	left := ipspec.Without(staticOf(r.Before), staticOf(r.After))
+	managed := r.After.Spec.ManagedAddresses()
+	if !left.Overlaps(managed) {
+		return nil
+	}
+	return c.read.AddressesOf(ctx, r.Name, func(held *v2alpha1.CiliumNetworkDriverAddress) {
+		a := held.Spec
+		addr, _ := netip.ParseAddr(a.Address)
+		if a.State != v2alpha1.AddressReleased && left.Contains(addr) && managed.Contains(addr) {
+			r.Unreserved = append(r.Unreserved, fmt.Sprintf("%s (pod %s/%s)", addr, a.Namespace, a.Pod.Name))
+		}
+	})
 }
 
 // placeDevices finds the nodes of the networks that name their device.

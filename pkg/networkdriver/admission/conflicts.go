@@ -175,9 +175,6 @@ func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimCons
 		if err := c.checkSharedRDMA(w, device.InfoOf(w.entry.Dev)); err != nil {
 			return err
 		}
-		if err := checkDHCP(w, device.InfoOf(w.entry.Dev)); err != nil {
-			return err
-		}
 		if err := c.checkInterface(w); err != nil {
 			return err
 		}

@@ -8,7 +8,9 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -93,9 +95,13 @@ func needsUserspace(config types.DeviceConfig, dev types.Device) bool {
 	return config.MTU() != 0 || n != nil && (n.Offer != nil || len(n.Addresses) > 0 || len(n.Routes) > 0)
 }
 
-// checkInterface refuses settings of the pod's interface that conflict with each other or with the node.
+// checkInterface refuses settings of the pod's interface that conflict with each other, the device or the node.
 func (c *Checker) checkInterface(w *wanted) error {
-	if err := w.config.CheckLink(); err != nil {
+	refusals := devicefit.Check(w.config, device.InfoOf(w.device).Fit())
+	if err := refusals.About(devicefit.Addressing).Err(); err != nil {
+		return permanentError{fmt.Errorf("request %q: %w", w.request, err)}
+	}
+	if err := refusals.About(devicefit.Parameters).Err(); err != nil {
 		return permanentError{fmt.Errorf("request %q: parameters: %w", w.request, err)}
 	}
 	n := w.config.InPod()

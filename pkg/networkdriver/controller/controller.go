@@ -136,6 +136,8 @@ type Controller struct {
 	active *merger
 	// modes are those of the last merge that knew the node's pods, which may be from the agent's previous run.
 	modes wishes.Modes
+	// interfaces are the node's, for its status.
+	interfaces nodestatus.Interfaces
 	// passes says when the claims of the pending pods must be read again.
 	passes passes
 	// syncs is the count of [dra.State.Syncs] that has been followed.

@@ -115,7 +115,13 @@ func (c *Controller) report(watch *statedb.WatchSet, health cell.Health) {
 	routing, subnetsChanged := c.Cluster.Status(v.Allocations)
 	watch.Add(subnetsChanged)
 	status.Routing = routing
-	c.Statuses.Update(c.config, status)
+	watch.Add(c.interfaces.AddTo(&status, c.Logger, c.SysfsPath))
+	// The writer would otherwise take the fields that older CRDs drop for someone else's change.
+	wanted := &v2alpha1.CiliumNetworkDriverNodeConfig{Status: status}
+	if _, err := c.CRDs.Omit(v2alpha1.NodeConfigKind, wanted); err != nil {
+		c.Logger.Warn("Cannot adapt the node's status to the installed CRDs", "error", err)
+	}
+	c.Statuses.Update(c.config, wanted.Status)
 }
 
 // view collects the session's state for the node config's status. It adds the channels that signal a change to the

@@ -9,6 +9,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
@@ -70,6 +71,9 @@ type Info struct {
 	// ShareOf is set for a share. It is the name of the shared device.
 	ShareOf string
 
+	// Limits has what only the device's manager knows for [Info.Fit]: the parent with its mode and its MTU, and a
+	// userspace driver that the host has bound.
+	Limits devicefit.Device
 	// CheckConfig refuses configurations that this particular device cannot apply although its kind supports the
 	// parameters. The error starts with the parameter's name.
 	CheckConfig func(types.DeviceConfig) error

@@ -8,9 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/utils/ptr"
-
-	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -56,22 +54,11 @@ func (i Info) Validate(cfg types.DeviceConfig) error {
 				Fix("remove it or request another kind of device")
 		}
 	}
-	if err := i.validateNetwork(cfg); err != nil {
+	if err := devicefit.Check(cfg, i.Fit()).About(devicefit.Link, devicefit.Addressing).Err(); err != nil {
 		return err
 	}
-	if cfg.RDMA && i.ShareOf != "" && i.RDMAName == "" {
-		return problem.Errorf("rdma: %s shares no RDMA device", i.ShareOf).
-			Fix("ask an administrator to set parents[].rdma in the NodeConfig, or select devices whose rdma attribute " +
-				"is true")
-	}
-	if cfg.RDMA && cfg.Driver == "" && i.RDMAName == "" {
-		return problem.Errorf("rdma: %s has no RDMA device", i.Name).
-			Fix("load the NIC's RDMA kernel module on the node, or select devices whose rdma attribute is true")
-	}
-	if _, set := cfg.TrafficClass(); set && i.LinkType == LinkInfiniBand {
-		return problem.Errorf("network: %s sets rdma.trafficClass, which is for RoCE, but %s is an InfiniBand device",
-			cfg.Network, i.Name).
-			Fix("use a network without it")
+	if vlan := cfg.VLAN(); vlan < 0 || vlan > types.MaxVLAN {
+		return fmt.Errorf("vlan: %d is not in 0..%d", vlan, types.MaxVLAN)
 	}
 	if i.CheckConfig != nil {
 		if err := i.CheckConfig(cfg); err != nil {
@@ -86,26 +73,19 @@ func (i Info) Validate(cfg types.DeviceConfig) error {
 	return nil
 }
 
-// validateNetwork refuses the settings of the claim's network that the kind cannot enforce.
-func (i Info) validateNetwork(cfg types.DeviceConfig) error {
-	tag := cfg.Tag()
+// Fit describes the device for [devicefit.Check].
+func (i Info) Fit() devicefit.Device {
 	// An application's own kind is not in the table.
-	kind := devicekind.Kind{Name: i.Manager.String(), HasVLANs: i.Supports("vlan"), IsHardware: IsHardware(i.Traits)}
-	if i.isVF() {
-		kind.Name = devicekind.SRIOV
-	} else if kind.Name == devicekind.SRIOV {
-		kind.Name = ""
-	}
-	if misfit := kind.Check(devicekind.Needs{
-		VLAN: tag.VLAN, HasVLANDetails: tag.Priority != 0 || tag.Protocol != "" && tag.Protocol != v2alpha1.VlanProtocol8021Q,
-		HasPartitionKey: cfg.Joined != nil && cfg.Joined.PartitionKey != 0, HasVFSettings: !cfg.Rights().IsZero(),
-		IsTuned:                   cfg.IsTuned(),
-		IsPromiscuousWithoutTrust: cfg.LinkSettings().Promiscuous && !ptr.Deref(cfg.Rights().Trust, false),
-	}, i.Noun); misfit != nil {
-		return problem.Errorf("network: %s %s", cfg.Network, misfit.Cause).Fix("%s", misfit.ForClaim)
-	}
-	if tag.VLAN < 0 || tag.VLAN > types.MaxVLAN {
-		return fmt.Errorf("vlan: %d is not in 0..%d", tag.VLAN, types.MaxVLAN)
-	}
-	return nil
+	kind := devicekind.Of(i.Manager)
+	kind.Name = i.Manager.String()
+	kind.HasVLANs = i.Supports("vlan")
+	kind.IsHardware = IsHardware(i.Traits)
+	d := i.Limits
+	d.Kind = &kind
+	d.Noun = i.Noun
+	d.Name = i.Name
+	d.ShareOf = i.ShareOf
+	d.NoRDMA = i.RDMAName == ""
+	d.IsInfiniBand = i.LinkType == LinkInfiniBand
+	return d
 }

@@ -48,7 +48,7 @@ func (d *Device) checkConfig(cfg types.DeviceConfig) error {
 		return problem.Errorf("mac: nothing can enforce the MAC address of a physical NIC on %s", cfg.Driver).
 			Fix("remove the parameter, or request a VF")
 	}
-	return cfg.CheckUserspace()
+	return nil
 }
 
 // checkFunction returns why a userspace driver must not get the card's PCI function.

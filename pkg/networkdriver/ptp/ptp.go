@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/clockhold"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -118,12 +119,15 @@ func (c Clocks) Find(row *tables.DRAAllocation) (clockhold.Clock, error) {
 }
 
 func (c Clocks) checkAccess(row *tables.DRAAllocation) error {
-	switch dev := device.InfoOf(row.PreparedDevice); {
+	dev := device.InfoOf(row.PreparedDevice)
+	switch refusal := devicefit.Check(row.Config, dev.Fit()).About(devicefit.Clock).Err(); {
 	case row.PreparedDevice.Link().IsZero():
 		return errNoClock
 	case !c.hooked:
 		return problem.Errorf("clock: needs the gate hook, without which a container could get another device's clock").
 			Fix("set the Helm value agent.gateHook.enabled")
+	case refusal != nil:
+		return refusal
 	case !c.MayChange(row.Config):
 	case !devicekind.Of(dev.Manager).OwnsPort:
 		return sharedError(row.Config, "the device is "+dev.Noun)

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -170,6 +171,7 @@ func (d *Device) Info() device.Info {
 			PFMTU: d.pfMTU,
 		},
 		LinkType:       d.linkType(),
+		Limits:         devicefit.Device{IsBoundToUserspace: !d.hasLink() && !d.rdmaOnly},
 		CheckConfig:    d.checkConfig,
 		ReadRDMADevice: d.currentRDMADevice, FreeWith: d.freeWith,
 	}
@@ -249,7 +251,7 @@ func (d *Device) checkConfig(cfg types.DeviceConfig) error {
 	case d.representor != "" && cfg.Rights().LinkState != "":
 		return fmt.Errorf("network: %s sets vf.linkState, but %s", cfg.Network, switchdevAdvice())
 	case cfg.Driver != "":
-		return cfg.CheckUserspace()
+		return nil
 	case cfg.Vhost && !cfg.RDMA:
 		return problem.Errorf("vhost: is only for userspace drivers").
 			Fix("also set the parameter driver: %s, or rdma: true", v2alpha1.DriverVFIO)
@@ -263,7 +265,7 @@ func (d *Device) checkConfig(cfg types.DeviceConfig) error {
 		return problem.Errorf("podIfName: %s has no interface to name, because it is bound to the driver %s",
 			d.name(), d.Driver).Fix("ask an administrator to bind the VF to its kernel driver, or to reboot the node")
 	}
-	return cfg.CheckUserspace()
+	return nil
 }
 
 // Merge implements [device.Device]. All published attributes of a prepared VF stay as they were when the

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -68,7 +69,7 @@ var (
 func (l *link) Info() device.Info {
 	return device.Info{
 		Traits: traitsOf(l.manager), Name: l.name, KernelIfName: hostName(l.name), ShareOf: l.of, RDMAName: l.rdma.Name,
-		CheckConfig: l.checkConfig, ReadRDMAPort: l.rdmaPort,
+		Limits: l.limits(), CheckConfig: checkConfig, ReadRDMAPort: l.rdmaPort,
 		LinkType: l.kernel.linkType(), NeededByNode: l.NeededByNode, IsOnNodeNIC: l.IsOnNodeNIC,
 	}
 }
@@ -100,31 +101,22 @@ func (l *link) HostState() nic.State {
 	return nic.State{Name: hostName(l.name), MAC: l.mac}
 }
 
-func (l *link) checkConfig(cfg types.DeviceConfig) error {
-	switch {
-	case cfg.VLAN() != 0 && l.placement != nil && l.placement.Mode == "L3":
-		return problem.Errorf("vlan: the node routes for L3 subinterfaces of %s and is not in VLAN %d",
-			l.placement.Parent, cfg.VLAN()).
-			Fix("ask an administrator to use mode L2 for this parent")
-	case cfg.UsesDHCP() && l.kernel.isForIPoIB():
-		return problem.Errorf("network: %s uses DHCP, which the driver does not support on InfiniBand", cfg.Network).
-			Fix("use subnets")
-	case cfg.UsesDHCP() && l.placement != nil && l.placement.Mode == "L3":
-		return problem.Errorf("network: %s uses DHCP, but L3 subinterfaces of %s cannot broadcast",
-			cfg.Network, l.placement.Parent).
-			Fix("ask an administrator to use mode L2 for this parent")
-	case cfg.SLAAC() != nil && l.placement != nil && l.placement.Mode == "L3":
-		return problem.Errorf("network: %s uses SLAAC, but L3 subinterfaces of %s hear no router",
-			cfg.Network, l.placement.Parent).
-			Fix("ask an administrator to use mode L2 for this parent")
-	case cfg.VLAN() != 0 && cfg.BridgePort != nil && cfg.BridgePort.TaggedOnly:
+func (l *link) limits() devicefit.Device {
+	// For a VLAN on the default parent, Setup compares the MTU with that of the trunk.
+	d := devicefit.Device{NIC: l.parentName(), VLANsHaveOwnMTU: l.followsDefaultRoute()}
+	if l.placement != nil {
+		d.Mode = l.placement.Mode
+	}
+	if !l.kernel.isForIPoIB() {
+		d.MaxMTU = l.mtu
+	}
+	return d
+}
+
+func checkConfig(cfg types.DeviceConfig) error {
+	if cfg.VLAN() != 0 && cfg.BridgePort != nil && cfg.BridgePort.TaggedOnly {
 		return problem.Errorf("bridgePort: taggedOnly would drop the untagged frames of VLAN %d", cfg.VLAN()).
 			Fix("remove one of them")
-	case cfg.VLAN() != 0 && l.followsDefaultRoute(): // Setup compares the MTU with that of the trunk.
-	case l.mtu != 0 && cfg.MTU() > l.mtu && !l.kernel.isForIPoIB():
-		return problem.Errorf("mtu: %d is more than the MTU of the %s parent %s, which is %d",
-			cfg.MTU(), l.manager, l.parentName(), l.mtu).
-			Fix("lower it, or ask an administrator to raise the parent's")
 	}
 	return nil
 }

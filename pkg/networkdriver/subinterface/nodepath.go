@@ -10,10 +10,11 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // checkReachable refuses a device that its node cannot reach, if its network asks for that.
@@ -21,28 +22,7 @@ func checkReachable(dev types.Device, cfg types.DeviceConfig) error {
 	if cfg.Joined == nil || !cfg.Joined.ReachableFromNode {
 		return nil
 	}
-	var cause, fix string
-	switch l, ok := dev.(*link); {
-	case !ok || l.isPort() || l.kernel.isForIPoIB() || l.placement == nil:
-		cause = "is only for macvlan and ipvlan"
-		fix = "use such a device"
-	case l.placement.Mode != "bridge" && l.placement.Mode != "L2":
-		cause = "does not work in " + l.mode().String()
-		fix = "use the mode bridge for macvlan and L2 for ipvlan"
-	case cfg.Bond != nil:
-		cause = "does not work for a bond"
-		fix = "use one device"
-	case cfg.Guest != types.NoGuest:
-		cause = "does not work for a virtual machine"
-		fix = "use a bridge"
-	case cfg.AllocateOnly, cfg.KeepAddresses, cfg.BringsAddresses():
-		cause = "is only for addresses that the network assigns"
-		fix = "let it assign the pod's address"
-	default:
-		return nil
-	}
-	return problem.Refusal(problem.Errorf("network %s has reachableFromNode, which %s", cfg.Network, cause).
-		Fix("%s, or remove the network's spec.reachableFromNode", fix))
+	return devicefit.Check(cfg, device.InfoOf(dev).Fit()).About(devicefit.NodePath).Err()
 }
 
 // Lower returns the host's interface directly below the subinterface, whatever its name is now. It returns nil if that

@@ -84,22 +84,6 @@ func (c DeviceConfig) checkIPv6() error {
 	return nil
 }
 
-// CheckUserspace refuses what a device with a userspace driver cannot have. The PF applies the VLAN, the VF settings
-// and the MAC address, and the pod's program applies addresses, routes and the MTU.
-func (c DeviceConfig) CheckUserspace() error {
-	switch n := c.Joined; {
-	case c.setsInterface() || c.Bond != nil:
-		return errors.New("driver: the device has no interface that could have sysctls or join a bond; remove them")
-	case n != nil && (n.Interface != (InterfaceSettings{}) || n.Link != nil || n.DHCP != nil):
-		return fmt.Errorf("network: %s has interface settings or DHCP, but the device has no interface; "+
-			"use a network without them", c.Network)
-	case n != nil && (n.SLAAC != nil || n.Bandwidth != Bandwidth{}):
-		return fmt.Errorf("network: %s has slaac or bandwidth, but the device has no interface; "+
-			"use a network without them", c.Network)
-	}
-	return nil
-}
-
 func (c DeviceConfig) getsIPv6() bool {
 	if slices.ContainsFunc(c.Addresses, func(a Address) bool { return a.Addr.Is6() }) ||
 		slices.ContainsFunc(c.Routes, func(r Route) bool { return r.To.Addr().Is6() }) {

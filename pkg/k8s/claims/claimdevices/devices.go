@@ -7,8 +7,6 @@
 package claimdevices
 
 import (
-	"cmp"
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -19,6 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimconfig"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
 )
@@ -113,13 +112,14 @@ func Of(claim *resourceapi.ResourceClaim) []Device {
 	return devices
 }
 
-func newDevice(request string, record Record, status resourceapi.AllocatedDeviceStatus) Device {
+func newDevice(request string, record claimconfig.Record, status resourceapi.AllocatedDeviceStatus) Device {
 	joined := ptr.Deref(record.Config.Joined, netsettings.Network{})
 	config := record.Config
 	link := ptr.Deref(status.NetworkData, resourceapi.NetworkDeviceData{})
 	d := Device{
-		Pod: record.PodUID, Request: request, Pool: status.Pool, Network: config.Network, PCIAddress: record.Device.PCIAddr,
-		Interface: link.InterfaceName, MAC: link.HardwareAddress, BondMember: config.BondMember,
+		Pod: record.PodUID, Request: request, Pool: status.Pool, Network: config.Network,
+		PCIAddress: PCIFunctionOf(record).PCIAddr,
+		Interface:  link.InterfaceName, MAC: link.HardwareAddress, BondMember: config.BondMember,
 		Userspace: config.Driver != "",
 		Addresses: addresses(joined.Addresses, link.IPs),
 		Policy:    joined.Policy,
@@ -130,8 +130,8 @@ func newDevice(request string, record Record, status resourceapi.AllocatedDevice
 		d.PolicyProblem = *meta.FindStatusCondition(status.Conditions, netpolicy.ConditionPolicyEnforced)
 	}
 	if config.Bond != nil {
-		d.Bond = cmp.Or(config.PodIfName, "bond0")
-		d.Interface = fmt.Sprintf("%s_%d", d.Bond, d.BondMember)
+		d.Bond = config.BondName()
+		d.Interface = config.LinkName()
 	}
 	return d
 }

@@ -13,13 +13,14 @@ import (
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimconfig"
 )
 
-func readText(text string) Record {
+func readText(text string) claimconfig.Record {
 	return ReadRecord(&resourceapi.AllocatedDeviceStatus{Data: &runtime.RawExtension{Raw: []byte(text)}})
 }
 
-// ReadRecord would hide a field whose type differs from the agent's.
 func TestRecordFitsEveryVersion(t *testing.T) {
 	files, err := filepath.Glob("../claimconfig/testdata/records*.jsonl")
 	require.NoError(t, err)
@@ -28,17 +29,17 @@ func TestRecordFitsEveryVersion(t *testing.T) {
 		data, err := os.ReadFile(file)
 		require.NoError(t, err)
 		for line := range strings.Lines(string(data)) {
-			require.NoError(t, json.Unmarshal([]byte(line), &Record{}), file)
+			require.NoError(t, json.Unmarshal([]byte(line), &claimconfig.Record{}), file)
 			require.NotEmpty(t, readText(line).PodUID, file)
 		}
 	}
 }
 
 func TestReadRecordIsLenient(t *testing.T) {
-	require.Equal(t, Record{PodUID: "pod", Config: Config{Network: "lan"}},
+	require.Equal(t, claimconfig.Record{Version: 999, PodUID: "pod", Config: claimconfig.DeviceConfig{Network: "lan"}},
 		readText(`{"version": 999, "config": {"new": 1, "mtu": "auto", "network": "lan"}, "podUID": "pod"}`))
 	for _, text := range []string{
-		"", "null", "[]", `{"config": 1}`, `{"config": {"vlan": "x"}}`,
+		"", "null", "[]", `{"config": 1}`, `{"config": {"mtu": "x"}}`,
 		`{"podUID": "pod", "config": {"joined": {"addresses": ["x"]}}}`,
 	} {
 		require.Zero(t, readText(text), text)

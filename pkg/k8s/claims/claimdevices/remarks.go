@@ -12,6 +12,8 @@ const (
 	ReasonNoHostAddress = "NoHostAddress"
 	// ReasonNotReachableFromNode means that the node lacks a path that the pod's network asks for.
 	ReasonNotReachableFromNode = "NotReachableFromNode"
+	// ReasonLimitNotApplied means that the network has got a bandwidth limit which the device's traffic bypasses.
+	ReasonLimitNotApplied = "LimitNotApplied"
 	// ReasonNotBridgeable means that the device cannot carry the frames of a virtual machine's guest.
 	ReasonNotBridgeable = "NotBridgeable"
 	// ReasonAddressNotKept means that the target of a migration has not got the guest's addresses.
@@ -50,6 +52,7 @@ func Remarks() []Remark {
 		{ReasonLeaseNotApplied, Fault},
 		{ReasonNoHostAddress, Fault},
 		{ReasonNotReachableFromNode, Fault},
+		{ReasonLimitNotApplied, Fault},
 		{ReasonNotBridgeable, Mistake},
 		{ReasonAddressNotKept, Mistake},
 		{ReasonNUMAMisaligned, Mistake},

@@ -4,38 +4,24 @@
 package consumers
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// capability ranks the Linux capabilities that let a container do more with a device than use it. A greater value is
-// more dangerous.
-type capability int
+type capability = devicefit.Capability
 
-const (
-	none capability = iota
-	// netRaw can open raw sockets, whose frames package antispoof checks if the kernel can.
-	netRaw
-	// netAdmin can create links on top of the device, which can outlive the pod.
-	netAdmin
-)
-
-// String returns the capability's name in a pool's podCapabilities.
-func (c capability) String() string {
-	return [...]string{v2alpha1.CapabilitiesNone, v2alpha1.CapabilitiesNetRaw, v2alpha1.CapabilitiesNetAdmin}[c]
-}
+const none, netRaw, netAdmin = devicefit.NoCapability, devicefit.NetRaw, devicefit.NetAdmin
 
 // container is a container of a pod.
 type container struct {
@@ -47,7 +33,7 @@ type container struct {
 }
 
 func newContainer(pod *corev1.Pod, name string, s *corev1.SecurityContext) container {
-	return container{name: name, has: capabilityOf(pod, s), privileged: s != nil && ptr.Deref(s.Privileged, false)}
+	return container{name: name, has: devicefit.CapabilityOf(pod, s), privileged: s != nil && ptr.Deref(s.Privileged, false)}
 }
 
 func containersOf(pod *corev1.Pod) (all []container) {
@@ -66,47 +52,9 @@ func containersOf(pod *corev1.Pod) (all []container) {
 	return all
 }
 
-// capabilityOf returns the highest capability that any runtime would give the container. A container that is privileged
-// in the node's user namespace is not a tenant, because it can reach every device anyway.
-func capabilityOf(pod *corev1.Pod, s *corev1.SecurityContext) capability {
-	if s == nil {
-		return netRaw
-	}
-	privileged := ptr.Deref(s.Privileged, false)
-	lists := ptr.Deref(s.Capabilities, corev1.Capabilities{})
-	switch {
-	case privileged && ptr.Deref(pod.Spec.HostUsers, true):
-		return none
-	// Some runtimes accept names with the CAP_ prefix in add, while others ignore them in drop.
-	case privileged, names(lists.Add, "ALL", "CAP_ALL", "NET_ADMIN", "CAP_NET_ADMIN"):
-		return netAdmin
-	case names(lists.Drop, "ALL", "NET_RAW") && !names(lists.Add, "NET_RAW", "CAP_NET_RAW"):
-		return none
-	}
-	return netRaw
-}
-
-// names reports whether the list contains one of the spellings, ignoring case.
-func names(list []corev1.Capability, spellings ...string) bool {
-	return slices.ContainsFunc(list, func(c corev1.Capability) bool { return slices.Contains(spellings, strings.ToUpper(string(c))) })
-}
-
-// ofNetwork returns the podCapabilities with which the device has joined its network, or "".
-func ofNetwork(row *tables.DRAAllocation) string {
-	return cmp.Or(row.Config.Joined, &types.Network{}).PodCapabilities
-}
-
-// PoolOf returns the device's pool. Networks share a pool that the agent has added, so its podCapabilities are those
-// of the device's own network.
+// PoolOf returns the device's pool, with the podCapabilities that apply to the device.
 func (ch *Checker) PoolOf(row *tables.DRAAllocation) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
-	pool := ch.Pool(ch.Governing(row))
-	switch own := ofNetwork(row); {
-	case own != "" && (pool.Wished || pool.PoolName == ""):
-		pool.PodCapabilities = own
-	case pool.Wished && ch.isOnNodeNIC(row):
-		pool.PodCapabilities = v2alpha1.CapabilitiesNone
-	}
-	return pool
+	return devicefit.PoolFor(row.Config, ch.Pool(ch.Governing(row)), func() bool { return ch.isOnNodeNIC(row) })
 }
 
 // isOnNodeNIC reports whether the device's pod could pose as the node. The device itself knows that only once it is set
@@ -116,43 +64,10 @@ func (ch *Checker) isOnNodeNIC(row *tables.DRAAllocation) bool {
 	return found && parent.IsNodeNIC() || device.IsOnNodeNIC(row.PreparedDevice)
 }
 
-// allowed returns the highest capability that the device's pod may have, and the reason for that limit, if any. A
-// network can lower the limit of a pool that someone has written.
+// allowed returns the highest capability that the device's pod may have, and the reason for that limit, if any.
 func (ch *Checker) allowed(row *tables.DRAAllocation) (most capability, why string) {
-	most, why = allowedBy(ch.PoolOf(row), row)
-	for lower := range most {
-		if lower.String() == ofNetwork(row) {
-			return lower, "the network's device.podCapabilities is " + lower.String()
-		}
-	}
-	return most, why
-}
-
-func allowedBy(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, row *tables.DRAAllocation) (most capability, why string) {
-	for most := range netAdmin + 1 {
-		switch {
-		case pool.PodCapabilities != most.String():
-		case pool.Wished:
-			return most, "the network's device.podCapabilities is " + pool.PodCapabilities
-		default:
-			return most, "its podCapabilities field is " + pool.PodCapabilities
-		}
-	}
-	parent := device.ShareOf(row.PreparedDevice)
-	shared := parent != ""
-	switch {
-	case row.Manager == types.DeviceManagerTypeBridge && pool.Claims != v2alpha1.ClaimsAny:
-		return none, "on a bridge the pod could forge the addresses of other pods"
-	case row.Manager == types.DeviceManagerTypeBridge:
-		return netRaw, "on a bridge the pod could create a loop"
-	case shared && pool.Claims != v2alpha1.ClaimsAny:
-		return none, "on a macvlan or ipvlan parent nothing would confine the pod to its network"
-	case shared:
-		return netRaw, "on a macvlan or ipvlan parent the pod could read the frames of other pods, even after it terminates"
-	case row.Config.AllocateOnly:
-		return netRaw, "the pod could hide a link that outlives it and stays in the CNI plugin's VLAN"
-	}
-	return netAdmin, ""
+	d := devicefit.Device{Kind: new(devicekind.Of(row.Manager)), ShareOf: device.ShareOf(row.PreparedDevice)}
+	return devicefit.Allowed(row.Config, d, ch.PoolOf(row))
 }
 
 // check returns an error if the container must not run in the device's pod.
@@ -169,7 +84,7 @@ func (ch *Checker) check(c container, row *tables.DRAAllocation) error {
 	}
 	pool := ch.Governing(row)
 	setting := "the pool's podCapabilities"
-	if ch.Pool(pool).Wished || ofNetwork(row) == most.String() {
+	if ch.Pool(pool).Wished || devicefit.PodCapabilities(row.Config) == most.String() {
 		setting = "the network's device.podCapabilities"
 	}
 	return problem.CapabilityRefused.Wrap(

@@ -12,6 +12,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
@@ -44,7 +45,7 @@ func TestNetRaw(t *testing.T) {
 		"by a name that containerd passes over": {dropping("CAP_NET_RAW"), netRaw},
 		"privileged on the node":                {&corev1.SecurityContext{Privileged: new(true), Capabilities: adding("NET_ADMIN").Capabilities}, none},
 	} {
-		require.Equal(t, c.has, capabilityOf(&corev1.Pod{}, c.context), name)
+		require.Equal(t, c.has, devicefit.CapabilityOf(&corev1.Pod{}, c.context), name)
 	}
 }
 

@@ -18,6 +18,8 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
@@ -39,6 +41,8 @@ type Params struct {
 	Rows func() []*tables.DRAAllocation
 	// Changed reports that interfaces in a namespace may be [Limiter.Outdated].
 	Changed func(namespace string)
+	// Remark sets a remark on a device's claim, or ends it if the message is empty.
+	Remark func(ctx context.Context, row *tables.DRAAllocation, reason, message string) error
 }
 
 // Limiter applies the limits of networks to the node's pods.
@@ -72,6 +76,9 @@ func (l *Limiter) Run(ctx context.Context) {
 	for {
 		announced, changed := l.Networks.Announced(annotation)
 		l.probeAnnounced(announced)
+		if l.Networks.IsKnown() && !concurrency.IsClosed(changed) {
+			l.reportBypasses(ctx, announced)
+		}
 		select {
 		case <-changed:
 		case <-periodic:
@@ -82,17 +89,34 @@ func (l *Limiter) Run(ctx context.Context) {
 	}
 }
 
-// obstacle returns why the device's traffic would pass the limit.
-func obstacle(row *tables.DRAAllocation) error {
-	switch {
-	case row.Config.RDMA:
-		return problem.Errorf("RDMA bypasses the kernel, which enforces the network's bandwidth limit").
-			Fix("remove rdma from the claim or its class, or use a network without spec.bandwidth")
-	case row.Config.AllocateOnly || row.Config.Driver != "" || row.PreparedDevice.Link().IsZero():
-		return problem.Errorf("the agent gives the pod no kernel interface that could have the network's bandwidth limit").
-			Fix("use a network without spec.bandwidth")
+// obstacle returns why the device's traffic would pass a limit, or nil.
+func obstacle(row *tables.DRAAllocation) *devicefit.Refusal {
+	limited := row.Config
+	limited.Joined = &types.Network{Bandwidth: types.Bandwidth{Egress: 1}}
+	d := devicefit.Device{IsBoundToUserspace: row.PreparedDevice.Link().IsZero()}
+	if refusals := devicefit.Check(limited, d).About(devicefit.Bandwidth); len(refusals) > 0 {
+		return &refusals[0]
 	}
 	return nil
+}
+
+// reportBypasses says on the claim of each device that cannot have a limit whether its network has got one. Only
+// [Limiter.Permit] keeps such devices out of a network that has one already.
+func (l *Limiter) reportBypasses(ctx context.Context, byNetwork map[string]string) {
+	for _, row := range l.Rows() {
+		refusal := obstacle(row)
+		if row.Config.Joined == nil || refusal == nil {
+			continue
+		}
+		var message string
+		if byNetwork[row.Config.Network] != "" {
+			message = problem.Sprintf("%s, so the pod has no limit, and cannot start again", refusal.Cause).
+				Fix("%s", refusal.Fix)
+		}
+		if err := l.Remark(ctx, row, claimdevices.ReasonLimitNotApplied, message); err != nil {
+			l.Logger.Warn("Cannot report on a bandwidth limit, trying again later", "pod", row.Pod(), "error", err)
+		}
+	}
 }
 
 // Permit returns why a device that is about to be prepared cannot have its limit.
@@ -100,8 +124,8 @@ func (l *Limiter) Permit(row *tables.DRAAllocation) error {
 	if row.Config.Bandwidth() == (types.Bandwidth{}) {
 		return nil
 	}
-	if err := obstacle(row); err != nil {
-		return err
+	if refusal := obstacle(row); refusal != nil {
+		return refusal.Err
 	}
 	return l.probe(row.Config.Bandwidth())
 }

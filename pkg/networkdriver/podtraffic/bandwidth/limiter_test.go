@@ -117,6 +117,28 @@ func TestDevicesThatBypassTheKernel(t *testing.T) {
 	}
 }
 
+func TestALimitThatCannotApplyIsReported(t *testing.T) {
+	l := newLimiter(nil)
+	rows := []*tables.DRAAllocation{
+		rowWith(0, 0).With(func(r *tables.DRAAllocation) { r.DeviceName = "kernel" }),
+		rowWith(0, 0).With(func(r *tables.DRAAllocation) { r.DeviceName, r.Config.RDMA = "rdma", true }),
+		rowWith(0, 0).With(func(r *tables.DRAAllocation) { r.DeviceName, r.Config.Userspace = "prebound", true }),
+	}
+	remarks := map[string]string{}
+	l.Rows = func() []*tables.DRAAllocation { return rows }
+	l.Remark = func(_ context.Context, row *tables.DRAAllocation, reason, message string) error {
+		require.Equal(t, "LimitNotApplied", reason)
+		remarks[row.DeviceName] = message
+		return nil
+	}
+	l.reportBypasses(t.Context(), map[string]string{"lan": "2000/0"})
+	require.NotContains(t, remarks, "kernel")
+	require.Contains(t, remarks["rdma"], "RDMA bypasses")
+	require.Contains(t, remarks["prebound"], "no kernel interface")
+	l.reportBypasses(t.Context(), map[string]string{"other": "2000/0"})
+	require.Equal(t, map[string]string{"rdma": "", "prebound": ""}, remarks)
+}
+
 func TestTheNetworkDecides(t *testing.T) {
 	api := &networks{stored: []v2alpha1.CiliumNetworkDriverNetwork{{Spec: v2alpha1.CiliumNetworkDriverNetworkSpec{
 		NamespaceSelector: &v2alpha1.LabelSelector{},

@@ -63,6 +63,12 @@ func (n *Networks) Follow(annotations map[string]string) {
 	n.Changed("")
 }
 
+// IsKnown reports whether the agent has read the announcements yet.
+func (n *Networks) IsKnown() bool {
+	latest, _ := n.latest.Get()
+	return latest != nil
+}
+
 // Announced returns the values in an annotation by network, and a channel that is closed at the next change.
 func (n *Networks) Announced(annotation string) (map[string]string, <-chan struct{}) {
 	latest, changed := n.latest.Get()

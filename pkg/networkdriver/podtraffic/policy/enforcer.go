@@ -28,6 +28,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
@@ -251,14 +252,7 @@ func hasLink(row *tables.DRAAllocation) bool {
 }
 
 func deviceBypass(row *tables.DRAAllocation) string {
-	switch {
-	case !hasLink(row):
-		return problem.Sprintf("a userspace driver (VFIO) does not use the kernel's network stack").
-			Fix("use the device's kernel driver")
-	case row.Config.RDMA:
-		return problem.Sprintf("RDMA does not use the kernel's network stack").Fix("remove the parameter rdma")
-	}
-	return ""
+	return devicefit.PolicyBypass(row.Config, devicefit.Device{IsBoundToUserspace: !hasLink(row)})
 }
 
 // fetch gets from the API server what enforce needs for the interface. It makes no request if nothing is missing.
