@@ -191,7 +191,8 @@ func (c *Controller) view(watch *statedb.WatchSet) nodestatus.View {
 	unwritable, unwritableChanged := c.session.Journal.Unwritable.Get()
 	watch.Add(unwritableChanged)
 	if unwritable != "" {
-		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonJournalUnwritable, Message: unwritable})
+		v.NotReady = append(v.NotReady,
+			nodestatus.Problem{Reason: nodestatus.ReasonJournalUnwritable, Message: unwritable})
 	}
 	c.NodeMetrics.JournalUnwritable.Set(map[bool]float64{true: 1}[unwritable != ""])
 	v.AddSpoofing()
