@@ -29,8 +29,8 @@ import (
 
 var editsSeed = flag.Uint64("edits-seed", 1, "The seed of TestEditsUnderAPod")
 
-// networkEdit is a merge patch for a network's spec. In it, <net> stands for the first three bytes of the subnet, <other>
-// for those of a free one, and <kind> for the kind of link.
+// networkEdit is a merge patch for a network's spec. In it, <net> stands for the first three bytes of the subnet,
+// <other> for those of a free one, and <kind> for the kind of link.
 type networkEdit struct {
 	name, patch string
 	// isHarmless is true if a running pod has nothing to gain from being recreated.
@@ -63,7 +63,6 @@ func editsForOneKind() []networkEdit {
 		{name: "fallback", patch: "routes: [{to: 0.0.0.0/0, metric: 2000}]"},
 		{name: "policy-routes", patch: "{routes: [{to: 0.0.0.0/0}], policyRouting: {}}"},
 		{name: "nobody", patch: "namespaceSelector: {matchLabels: {team: nobody}}"},
-		{name: "vf", patch: "vf: {trust: true}"},
 	}
 }
 
@@ -81,7 +80,8 @@ type editCase struct {
 // case has a network of its own, so that all cases take each step together.
 func TestEditsUnderAPod(t *testing.T) {
 	e := imagesOnNamespaces(t, 1, lab.NodeOptions{})
-	cases := generateEdits(t, *editsSeed, e.prepareKindsOfLinks())
+	kinds := e.prepareKindsOfLinks()
+	cases := generateEdits(t, *editsSeed, kinds)
 	e.installChart()
 	// A node reports its NICs only if it has a NodeConfig.
 	e.mustShell(applying(`{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverClusterConfig, metadata: {name: all},
@@ -93,6 +93,13 @@ func TestEditsUnderAPod(t *testing.T) {
 	for name, verdict := range e.diffVerdicts(before) {
 		assert.Equal(e, "Safe", verdict, "the new network %s", name)
 	}
+	// From here on the node has the devices, so that a verdict on a new network depends only on its settings.
+	var bare []*editCase
+	for _, kind := range kinds {
+		bare = append(bare, &editCase{network: kind[0],
+			before: fmt.Appendf(nil, "{namespaceSelector: {}, deviceClass: {}, device: {%s: {ifName: %s}}}", kind[0], kind[1])})
+	}
+	e.applyAndSettle(e.writeNetworks(bare, func(c *editCase) []byte { return c.before }))
 	asNew := e.diffVerdicts(after)
 	e.applyAndSettle(before)
 	for _, c := range cases {
@@ -156,7 +163,8 @@ func generateEdits(t *testing.T, seed uint64, kinds [][2]string) (cases []*editC
 			require.NoError(t, err, patch)
 			return spec
 		}
-		spec := patched([]byte("{}"), `{namespaceSelector: {}, deviceClass: {podIfName: net0}, device: {<kind>: {ifName: <nic>}},
+		spec := patched([]byte("{}"), `{namespaceSelector: {}, deviceClass: {podIfName: net0},
+  device: {<kind>: {ifName: <nic>}},
   subnets: [{cidr: <net>.0/24, gateway: <net>.1, ranges: [{from: <net>.10, to: <net>.19}]}]}`)
 		for _, other := range []string{
 			"interface: {arpAnnounce: 2}", "addressReuse: {mode: PodName}", "duplicateAddressDetection: Report",

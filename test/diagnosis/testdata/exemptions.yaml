@@ -73,6 +73,8 @@
   reasons: [NUMAMisaligned]
 - because: These need a card that rounds or keeps a value, and stop no pod. TestTunedVF causes the first.
   reasons: [TuningAdjusted, TuningNotRestored]
+- because: This needs RDMA or VFIO. The tests of package bandwidth cause it.
+  reasons: [LimitNotApplied]
 - because: A lease of dnsmasq lasts at least two minutes. The diagnosis quotes the claim's condition.
   reasons: [LeaseLost, LeaseNotApplied]
 - because: The diagnosis quotes the condition PolicyEnforced, which the end-to-end tests of policy check.
