@@ -59,6 +59,8 @@ type row struct {
 	Cause, Fix, Also string
 	// Kind is that of the first finding.
 	Kind diagnosis.Kind
+	// IsSlowToRepeat is true if the cause is in an event of the operator, which renews one only every 30 minutes.
+	IsSlowToRepeat bool
 	// IsNoFault is true for a cause that "kubectl ndev status" must not list.
 	IsNoFault bool
 	// Repair applies the fix, after which the pod must run. $FIX is what the first group in Fix has matched.

@@ -50,6 +50,9 @@ func (s *scenario) checkVerdict() {
 		return
 	}
 	require.NotEmpty(s.t, s.settledProblems(s.t, s.viewer), "Without its events, the pod counts as well.")
+	if s.IsSlowToRepeat {
+		return
+	}
 	// Only a failed attempt to start the pod has its cause in an event, and the next attempt sends that again.
 	require.EventuallyWithT(s.t, func(c *assert.CollectT) {
 		problems := s.settledProblems(c, s.viewer)

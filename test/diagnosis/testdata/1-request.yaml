@@ -75,6 +75,7 @@
   ways: [annotation]
   before: ["create quota {spec: {hard: {count/resourceclaimtemplates.resource.k8s.io: 1}}}", *counted]
   reasons: [FailedNetworkTemplate]
+  isSlowToRepeat: true
   kind: Mistake
   cause: "annotated network $ID: .*exceeded its quota .devices"
   fix: raise the ResourceQuota
