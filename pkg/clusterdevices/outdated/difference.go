@@ -74,7 +74,8 @@ func differing(texts ...string) (found List) {
 
 // lostAtReboot returns a difference for which the agent would refuse to prepare the claim again.
 func lostAtReboot(recreated Outlook, format string, args ...any) Difference {
-	d := Difference{Text: noReboot + ", because " + fmt.Sprintf(format, args...), FailsAfterReboot: true, Recreated: recreated}
+	d := Difference{FailsAfterReboot: true, Recreated: recreated}
+	d.Text = noReboot + ", because " + fmt.Sprintf(format, args...)
 	if recreated == Fails {
 		d.Text += ", and " + noRestart
 	}

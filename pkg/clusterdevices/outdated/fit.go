@@ -159,7 +159,8 @@ func (d Device) notServed(found List, network *v2alpha1.CiliumNetworkDriverNetwo
 		return nil
 	}
 	if _, v := serving.Of(config).Network(&network.Spec, network.Spec.Wish()); v.State == serving.Failed {
-		return List{{Text: "a recreated pod needs another node, because its own does not serve the network", Recreated: MayFail}}
+		return List{{Recreated: MayFail,
+			Text: "a recreated pod needs another node, because its own does not serve the network"}}
 	}
 	return nil
 }

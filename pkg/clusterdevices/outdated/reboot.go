@@ -86,7 +86,8 @@ func (d Device) deviceRefusal(r record, spec *networkSpec, known Cluster) List {
 	case status.Skipped != "":
 		return List{lostAtReboot(MayFail, "that node has skipped the network's device: %s", status.Skipped)}
 	case devicekind.Of(r.manager).IsBuiltIn() && r.manager != port.Manager:
-		return List{lostAtReboot(Starts, "its device is of the kind %s, but the network now names %s", r.manager, port.Manager)}
+		return List{lostAtReboot(Starts, "its device is of the kind %s, but the network now names %s",
+			r.manager, port.Manager)}
 	case slices.ContainsFunc(serving.PoolStatus(config, pool).PFs, func(pf string) bool { return slices.Contains(status.PFs, pf) }):
 	case status.Pool != pool && !slices.ContainsFunc(config.Spec.Pools, mayHaveNIC):
 		return List{lostAtReboot(Starts, "its device is not on %s, which the network names now", port.NIC)}

@@ -135,10 +135,12 @@ func checkUserspace(c *config, d *Device) *Refusal {
 		}
 	case n == nil:
 	case c.IsTuned():
-		return refuse("interface settings or DHCP", "the agent can tune only a VF or a physical NIC that keeps its kernel driver",
+		return refuse("interface settings or DHCP",
+			"the agent can tune only a VF or a physical NIC that keeps its kernel driver",
 			"remove rings, channels, coalescing and busy polling from the network's spec.interface")
 	case n.Interface != (claimconfig.InterfaceSettings{}) || n.Link != nil || n.DHCP != nil:
-		return refuse("interface settings or DHCP", "a device with a userspace driver gets no lease and no interface settings",
+		return refuse("interface settings or DHCP",
+			"a device with a userspace driver gets no lease and no interface settings",
 			"remove the network's spec.dhcp and spec.interface")
 	case n.SLAAC != nil || n.Bandwidth != claimconfig.Bandwidth{}:
 		return refuse("slaac or bandwidth", "a device with a userspace driver gets no SLAAC and no bandwidth limit",
