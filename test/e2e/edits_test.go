@@ -247,9 +247,8 @@ func (e *T) startEditedPod(c *editCase, role string) {
 
 // awaitStartOrRefusal returns "" if the pod runs, and otherwise the event that shows that it will not.
 func (e *T) awaitStartOrRefusal(pod string) (refusal string) {
-	// A pod can have one of these events for a moment, until the scheduler has seen its claim or its class.
+	// A pod can have such an event for a moment, until the scheduler has seen its claim or its class.
 	const lasting = 10 * time.Second
-	reasons := []string{"FailedScheduling", "FailedResourceClaimCreation", "FailedPrepare", "FailedAttach"}
 	e.eventually("pod "+pod, func() string {
 		refusal = ""
 		current := e.getPod(pod)
@@ -259,8 +258,7 @@ func (e *T) awaitStartOrRefusal(pod string) (refusal string) {
 		events := e.events(pod)
 		for _, event := range events {
 			isOfScheduler := strings.HasPrefix(event, "FailedScheduling")
-			if slices.ContainsFunc(reasons, func(reason string) bool { return strings.HasPrefix(event, reason) }) &&
-				(!isOfScheduler || current.Spec.NodeName == "") {
+			if strings.HasPrefix(event, "Failed") && (!isOfScheduler || current.Spec.NodeName == "") {
 				refusal = event
 			}
 		}
