@@ -29,7 +29,7 @@ const chartDir = "install/helm/cilium-network-driver"
 var foreignNames = strings.Fields(`
 	deviceClassMappings LeaderElection
 	--no-hooks --reset-then-reuse-values --set --take-ownership cni.binPath eni.enabled
-	--reuse-values --shell-sock-path NodeResourcesFit
+	--request-timeout --reuse-values --shell-sock-path NodeResourcesFit
 	DRAConsumableCapacity DRAExtendedResource ResourceHealthStatus FailedCreatePodSandBox CreateContainerError
 	addSourceHints bpf.vlanBypass cleanState cni.exclusive --keep-annotations disableWait
 	hostFirewall.enabled kubeProxyReplacement socketLB.hostNamespaceOnly
