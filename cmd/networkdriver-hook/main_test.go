@@ -55,7 +55,7 @@ func TestExit(t *testing.T) {
 	require.Empty(t, out)
 	code, out = run("s2", file)
 	require.Equal(t, 11, code, "kubectl ndev of other releases reads this number")
-	require.Regexp(t, "^claim default/shared is in use by pod default/one, [^\n]*\n$", out)
+	require.Regexp(t, "^networkdriver-hook: claim default/shared is in use by pod default/one, [^\n]*\n$", out)
 	code, _ = run("s1", file, "ffff:ff:1f.7=1")
 	require.Equal(t, 12, code, "the device is lost")
 	code, out = run("s1", file, "ptp99999=1")

@@ -75,6 +75,8 @@ type attachment struct {
 	sharesSubnets bool
 	// replacesIPs is true if a pod's ips replace the static addresses, and ignoresMAC if no plugin reads a pod's mac.
 	replacesIPs, ignoresMAC bool
+	// hasRoutedSlices is true if its range can become a perNode subnet.
+	hasRoutedSlices bool
 	// offersMAC is true if a plugin has the capability mac.
 	offersMAC bool
 	// prefixIsGuessed is true if the input does not say which prefix resourceName has.

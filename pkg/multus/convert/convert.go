@@ -77,8 +77,10 @@ type Result struct {
 type converter struct {
 	Options
 	// isLive is true for one NAD of a cluster, whose pools exist already.
-	isLive  bool
-	sources []*source
+	isLive bool
+	// mergesSlices makes one subnet of the node slices of whereabouts.
+	mergesSlices bool
+	sources      []*source
 	// resources are keyed by the name of the extended resource, or by a description of the device.
 	resources     map[string]*resource
 	resourceNames names

@@ -37,6 +37,9 @@ type Definition struct {
 	// Sharing is the result that [Convert] has if another NAD uses the same subnets. Its template has the routes and the
 	// MTU. It is nil without subnets.
 	Sharing *Definition
+	// Sliced is the result of [Convert] for routed node slices, or nil. Only an administrator's network has this form,
+	// because the routers must learn the nodes' prefixes.
+	Sliced *Definition
 
 	converter  *converter
 	attachment *attachment
@@ -50,18 +53,34 @@ func NewDefinition(nad manifest.Object, classes []resourceapi.DeviceClass, optio
 	if len(nad.Text("spec", "config")) > maxLiveConfig {
 		return nil, fmt.Errorf("spec.config: must have at most %d bytes", maxLiveConfig)
 	}
-	d, err := newDefinition(nad, classes, options, false)
-	if err == nil && len(d.attachment.subnets) > 0 {
-		d.Sharing, _ = newDefinition(nad, classes, options, true) // The NAD is valid without this form.
+	d, err := newDefinition(nad, classes, options, plainForm)
+	if err != nil {
+		return nil, err
 	}
-	return d, err
+	// The NAD is valid without these forms.
+	if len(d.attachment.subnets) > 0 {
+		d.Sharing, _ = newDefinition(nad, classes, options, sharingForm)
+	}
+	if d.attachment.hasRoutedSlices {
+		d.Sliced, _ = newDefinition(nad, classes, options, slicedForm)
+	}
+	return d, nil
 }
 
-func newDefinition(
-	nad manifest.Object, classes []resourceapi.DeviceClass, options Options, sharesSubnets bool,
-) (*Definition, error) {
+// form selects [Definition] itself, [Definition.Sharing] or [Definition.Sliced].
+type form int
+
+const (
+	plainForm form = iota
+	sharingForm
+	slicedForm
+)
+
+func newDefinition(nad manifest.Object, classes []resourceapi.DeviceClass, options Options, f form) (*Definition, error) {
+	sharesSubnets := f == sharingForm
 	c := newConverter(options)
 	c.isLive = true
+	c.mergesSlices = f != slicedForm
 	root := c.newSource("").open("", nad.Content, false)
 	root.ignore("apiVersion", "kind", "metadata", "status")
 	c.readDefinition(root, c.nameOf(nad))

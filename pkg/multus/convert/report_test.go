@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
@@ -70,6 +71,17 @@ func TestNodeSlices(t *testing.T) {
 	require.Equal(t, &v2alpha1.SubnetPerNode{PrefixLength: 28}, routed.Subnets[0].PerNode)
 	require.Equal(t, []v2alpha1.NetworkRoute{{To: "198.51.100.0/24", Via: "0.0.0.0", Metric: 1}}, routed.Routes)
 	require.Nil(t, networkOf("type: macvlan").Subnets[0].PerNode, "its pods reach all slices on the link")
+}
+
+func TestNodeSlicesOfALiveDefinition(t *testing.T) {
+	input := definition("ns/lan", "",
+		"{type: ipvlan, mode: l3, master: eth1, ipam: {type: whereabouts, range: 198.51.100.0/24, node_slice_size: /28}}")
+	converted := mustConvert(t, defaults(), input)
+	d, err := NewDefinition(read(t, input)[0], objectsOf[resourceapi.DeviceClass](t, converted, "DeviceClass"), defaults())
+	require.NoError(t, err)
+	require.False(t, d.Network.HasPerNodeSubnets())
+	network := objectsOf[v2alpha1.CiliumNetworkDriverNetwork](t, converted, v2alpha1.NetworkKind)[0]
+	require.Equal(t, network.Spec.Subnets, d.Sliced.Network.Subnets)
 }
 
 func TestRequestedOptions(t *testing.T) {

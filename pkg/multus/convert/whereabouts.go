@@ -29,7 +29,7 @@ func (c *converter) readWhereabouts(a *attachment, f *fields) {
 	if gateway := f.address("gateway"); gateway.IsValid() {
 		a.setWhereaboutsGateway(f, gateway)
 	}
-	a.readNodeSlices(f, subnets)
+	c.readNodeSlices(a, f, subnets)
 	// These configure how whereabouts keeps its records.
 	f.ignore("datastore", "kubernetes", "configuration_path", "log_file", "log_level", "etcd_host", "etcd_username",
 		"etcd_password", "etcd_key_file", "etcd_cert_file", "etcd_ca_cert_file", "leader_lease_duration",
@@ -48,7 +48,7 @@ func (c *converter) readWhereabouts(a *attachment, f *fields) {
 
 // readNodeSlices reads node_slice_size, with which whereabouts gives each node a part of the range. Its pods keep the
 // prefix length of the whole range, so the slices matter only where they are routed.
-func (a *attachment) readNodeSlices(f *fields, subnets []*subnet) {
+func (c *converter) readNodeSlices(a *attachment, f *fields, subnets []*subnet) {
 	const key = "node_slice_size"
 	if !f.has(key) {
 		return
@@ -63,6 +63,10 @@ func (a *attachment) readNodeSlices(f *fields, subnets []*subnet) {
 	case len(subnets) != 1 || subnets[0].gateway.IsValid():
 		f.lost(key, "all nodes allocate from the whole range, so the routes to their slices break; use one subnet "+
 			"with perNode and no gateway")
+	case c.mergesSlices:
+		a.hasRoutedSlices = true
+		f.lost(key, "all nodes allocate from the whole range, so the routes to their slices break; ask an "+
+			"administrator to convert it with kubectl ndev convert")
 	default:
 		s := subnets[0]
 		s.perNode = &v2alpha1.SubnetPerNode{PrefixLength: int32(length)}

@@ -238,6 +238,9 @@ func (n *nad) convert(options convert.Options) {
 	if d.Sharing != nil {
 		n.forms = append(n.forms, d.Sharing)
 	}
+	if d.Sliced != nil {
+		n.forms = append(n.forms, d.Sliced)
+	}
 }
 
 // omitNewerFields reduces the NAD's networks to what an outdated CRD stores. After the CRD is upgraded, a new reconciler

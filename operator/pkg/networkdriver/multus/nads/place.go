@@ -251,6 +251,7 @@ func (p *placer) provide(r *request) error {
 	}
 	for _, d := range r.forms {
 		switch obstacles := p.obstacles(d); {
+		case d == r.forms[0].Sliced:
 		case len(obstacles) == 0 && r.current != nil && p.change(p.slotOf[r.current], r, d),
 			len(obstacles) == 1 && p.change(obstacles[0], r, d):
 			return nil
