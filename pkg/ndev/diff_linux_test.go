@@ -108,12 +108,15 @@ func TestDiffNamesEffectsThatNoRecordShows(t *testing.T) {
 		"held gateway": {reused, `subnets: [{cidr: 10.0.0.0/24, gateway: 10.0.0.77}]`, diff.Harmful,
 			"gateway is in use: pod shop/other has the address 10.0.0.77"},
 		"static range": {`{` + inSubnet(`staticRanges: [{from: 10.0.0.70, to: 10.0.0.79}]`) + `}`,
-			inSubnet(`staticRanges: [{from: 10.0.0.80, to: 10.0.0.89}]`), diff.Harmful, "leave staticRanges.*10.0.0.77"},
+			inSubnet(`staticRanges: [{from: 10.0.0.80, to: 10.0.0.89}]`), diff.Harmful,
+			"leave staticRanges.*10.0.0.77"},
 		"all namespaces": {ofTeamA, `namespaceSelector: {matchLabels: null}`, diff.Safe, "open to all namespaces"},
-		"more namespaces": {ofTeamA, `namespaceSelector: {matchLabels: null, matchExpressions: [{key: team, operator: Exists}]}`,
+		"more namespaces": {ofTeamA,
+			`namespaceSelector: {matchLabels: null, matchExpressions: [{key: team, operator: Exists}]}`,
 			diff.Safe, "open to more namespaces: other"},
 		"the nodes' LAN": {reused, `subnets: [{` + subnet + `}, {cidr: 192.0.2.0/24}]`, diff.Harmful,
 			"192.0.2.0/24 contains 192.0.2.5 of node1"},
+		"no address":     {reused, inSubnet(`exclude: [10.0.0.0/24]`), diff.Harmful, "the network is invalid"},
 		"bypassed limit": {rdma, `{deviceClass: null, bandwidth: {egress: 1M}}`, diff.Harmful, "RDMA bypasses"},
 		"held address":   {reused, inSubnet(`exclude: [10.0.0.77]`), diff.Safe, "outside the new ranges.*10.0.0.77"},
 	} {
@@ -158,6 +161,20 @@ func TestDiffAcceptsOnlyWhatIsExpected(t *testing.T) {
 		require.Equal(t, diff.Harmful, api.diff(t, before, after).Verdict, test)
 		n := api.diff(t, before, after, "--accept", test.accept)
 		require.Equal(t, test.verdict, n.Verdict, "%v: %+v", test, n)
+	}
+}
+
+func TestDiffReadsThePodsForAStrictPolicy(t *testing.T) {
+	for drop, want := range map[string]diff.Verdict{"NET_RAW": diff.Safe, "CHOWN": diff.Harmful} {
+		api := newFakeAPI(t, os.DevNull)
+		before := editedNetwork(`{"namespaceSelector": {}}`).with(t, nil, routed)
+		class, config, err := before.startPod(t)
+		require.NoError(t, err)
+		api.runsPod(before, class, config)
+		api.givePools()
+		api.patch("pods", `{spec: {containers: [{name: app, securityContext: {capabilities: {drop: [`+drop+`]}}}]}}`)
+		n := api.diff(t, before, before.with(t, nil, `policy: {mode: Strict}`), "--accept", "data")
+		require.Equal(t, want, n.Verdict, "%s: %+v", drop, n)
 	}
 }
 

@@ -73,6 +73,8 @@ func findingOf(introduction string, differences outdated.List, recreate string) 
 	switch differences.Recreated() {
 	case outdated.Starts:
 		f.Do = recreate + ", or undo the change"
+	case outdated.AfterDrain:
+		f.Do = "drain the pod's node, and uncordon it when the PF has its new MTU"
 	case outdated.MayFail:
 		f.Do = "undo the change, or first see that a new pod like this one starts, and only then " + recreate
 	case outdated.Fails:

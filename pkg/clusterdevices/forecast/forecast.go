@@ -34,6 +34,8 @@ type Node struct {
 	Undecided map[string]string
 	// Resets has the PFs that get a higher MTU or new VFs, which the agent does only while no pod uses them.
 	Resets map[string]Reset
+	// MayBeOnVF has the wishes whose parent the node does not list, but may have as a VF.
+	MayBeOnVF sets.Set[string]
 }
 
 // Reset is a change of a PF.
@@ -45,30 +47,38 @@ type Reset struct {
 
 // Of returns the forecast for a node. It does not modify the config.
 func Of(config *nodeConfig, change Change) Node {
-	n := Node{Config: config, Undecided: map[string]string{}, Resets: map[string]Reset{}}
+	n := Node{
+		Config: config.DeepCopy(), Undecided: map[string]string{}, Resets: map[string]Reset{},
+		MayBeOnVF: sets.New[string](),
+	}
 	var added []v2alpha1.Wish
 	needsRDMA := sets.New[string]()
 	for _, spec := range change.Networks {
 		wish := spec.Wish()
-		if !wishes.Has(config, wish) && !slices.ContainsFunc(added, func(w v2alpha1.Wish) bool { return w.Key == wish.Key }) {
+		isAdded := slices.ContainsFunc(added, func(w v2alpha1.Wish) bool { return w.Key == wish.Key })
+		if !wishes.Has(config, wish) && !isAdded {
 			added = append(added, *wish)
 		}
 		if spec.DeviceClass != nil && spec.DeviceClass.RDMA {
 			needsRDMA.Insert(wish.Key)
 		}
 	}
-	if len(added) == 0 {
-		return n
-	}
-	n.Config = config.DeepCopy()
 	h := newHost(config)
+	if len(added) > 0 {
+		n.addWishes(h, change, added, needsRDMA)
+	}
+	h.limitMTUs(&n.Config.Status)
+	return n
+}
+
+func (n *Node) addWishes(h host, change Change, added []v2alpha1.Wish, needsRDMA sets.Set[string]) {
 	final := h.merge(change.Dropped, added)
 	meanwhile := h.merge(change.Dropped.Difference(change.Held), added)
 	for _, wish := range added {
 		outcome := final.Of(wish.Key)
 		status, undecided := h.statusOf(outcome, needsRDMA.Has(wish.Key))
 		switch {
-		case serving.Agent(config).State != serving.Serves:
+		case serving.Agent(h.config).State != serving.Serves:
 			n.Undecided[wish.Key] = "its agent is not ready"
 		case undecided != "":
 			n.Undecided[wish.Key] = undecided
@@ -78,10 +88,12 @@ func Of(config *nodeConfig, change Change) Node {
 			if name := final.IfName(outcome); name != wishes.PortOf(&wish).NIC {
 				status.IfName = name
 			}
+			if h.mayBeOnVF(outcome) {
+				n.MayBeOnVF.Insert(wish.Key)
+			}
 			n.add(outcome, status, h)
 		}
 	}
-	return n
 }
 
 func (n *Node) add(o *wishes.Outcome, status v2alpha1.WishStatus, h host) {

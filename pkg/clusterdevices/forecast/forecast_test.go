@@ -94,5 +94,31 @@ func TestAnotherMode(t *testing.T) {
 	key := sets.New(old.Key)
 	require.Contains(t, outcome(config, private, Change{}), "fails: another network uses eth1")
 	require.Equal(t, serves, outcome(config, private, Change{Dropped: key}))
-	require.Contains(t, outcome(config, private, Change{Dropped: key, Held: key}), "undecided: the network's running pods")
+	require.Contains(t, outcome(config, private, Change{Dropped: key, Held: key}),
+		"undecided: the network's running pods")
+}
+
+func TestMTUOfAPhysicalNIC(t *testing.T) {
+	fits := specOf(t, "device: {nic: {ifName: eth1}}, mtu: 9000")
+	exceeds := specOf(t, "device: {nic: {ifName: eth1}}, mtu: 9100")
+	inUse := Of(newConfig(t), Change{Networks: []*v2alpha1.CiliumNetworkDriverNetworkSpec{fits}}).Config
+	inUse.Status.Wishes[0].NICs[0].MaxMTU = 0 // The agent reports none.
+	for _, config := range []*nodeConfig{newConfig(t), inUse} {
+		require.Equal(t, serves, outcome(config, fits, Change{}))
+		require.Contains(t, outcome(config, exceeds, Change{}), "fails: eth1 supports at most the MTU 9000")
+	}
+}
+
+func TestUnlistedParentMayBeAVF(t *testing.T) {
+	mayBeOnVF := func(config *nodeConfig, text string) bool {
+		spec := specOf(t, text)
+		node := Of(config, Change{Networks: []*v2alpha1.CiliumNetworkDriverNetworkSpec{spec}})
+		return node.MayBeOnVF.Has(spec.Wish().Key)
+	}
+	config := newConfig(t)
+	require.True(t, mayBeOnVF(config, "device: {macvlan: {ifName: eth1v0}}"))
+	require.False(t, mayBeOnVF(config, "device: {macvlan: {ifName: eth1}}"))
+	require.False(t, mayBeOnVF(config, "device: {sriov: {ifName: eth1v0}}"))
+	config.Status.Interfaces[1].VFs = 0
+	require.False(t, mayBeOnVF(config, "device: {macvlan: {ifName: eth1v0}}"))
 }

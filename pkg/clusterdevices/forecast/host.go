@@ -116,6 +116,33 @@ func (h host) statusOf(o *wishes.Outcome, needsRDMA bool) (s v2alpha1.WishStatus
 	return s, undecided
 }
 
+// mayBeOnVF reports whether a wish's parent is missing from a list that leaves out the node's idle VFs.
+func (h host) mayBeOnVF(o *wishes.Outcome) bool {
+	if o.Skipped != "" || o.Wish.Macvlan == nil && o.Wish.IPvlan == nil || h.node.NICs[o.Port.NIC] != "" {
+		return false
+	}
+	return slices.ContainsFunc(h.config.Status.Interfaces, func(link v2alpha1.HostInterface) bool {
+		return link.VFs > 0
+	})
+}
+
+// limitMTUs gives each physical NIC the limit of its hardware, which the agent reports only among the interfaces.
+func (h host) limitMTUs(status *v2alpha1.CiliumNetworkDriverNodeConfigStatus) {
+	limit := func(nics []v2alpha1.NICStatus) {
+		for i, nic := range nics {
+			if nic.Manager == devicekind.Netdev {
+				nics[i].MaxMTU = h.links[nic.Name].MaxMTU
+			}
+		}
+	}
+	for _, pool := range status.Pools {
+		limit(pool.NICs)
+	}
+	for _, wish := range status.Wishes {
+		limit(wish.NICs)
+	}
+}
+
 func nicOf(manager string, link v2alpha1.HostInterface) v2alpha1.NICStatus {
 	nic := v2alpha1.NICStatus{
 		Manager: manager, Name: link.Name, NoVLANFiltering: manager == devicekind.Bridge && !link.VLANFiltering,

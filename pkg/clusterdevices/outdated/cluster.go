@@ -5,7 +5,9 @@ package outdated
 
 import (
 	"context"
+	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -24,6 +26,8 @@ type Cluster struct {
 	Config func(node string) *v2alpha1.CiliumNetworkDriverNodeConfig
 	// Class returns nil for a class that does not exist.
 	Class func(name string) (_ *resourceapi.DeviceClass, wasRead bool)
+	// Pod takes NAMESPACE/NAME, and returns nil for a pod that is unknown.
+	Pod func(key string) *corev1.Pod
 }
 
 // ReadCluster returns a Cluster that calls failed for the first object of each kind that it cannot read, and reads no
@@ -55,6 +59,16 @@ func ReadCluster(ctx context.Context, read *reader.Reader, failed func(what stri
 				err := read.NodeConfigs(ctx, node, func(found *v2alpha1.CiliumNetworkDriverNodeConfig) { config = found })
 				return config, err
 			}),
+		Pod: cached("the network's pods", failed, func(key string) (*corev1.Pod, error) {
+			namespace, name, _ := strings.Cut(key, "/")
+			pod, err := read.Kube.CoreV1().Pods(namespace).Get(ctx, name, metav1.GetOptions{})
+			if apierrors.IsNotFound(err) {
+				return nil, nil
+			} else if err != nil {
+				return nil, err
+			}
+			return pod, nil
+		}),
 		Class: func(name string) (*resourceapi.DeviceClass, bool) {
 			class, wasRead := classes(name)[name]
 			return class, wasRead

@@ -17,6 +17,8 @@ type Outlook int
 const (
 	// Starts means that nothing is known against the new pod.
 	Starts Outlook = iota
+	// AfterDrain means that it starts once the PF has its new MTU, for which all pods on the PF must stop.
+	AfterDrain
 	// MayFail means that this depends on the pod's own routes, on the features of a NIC, or on another node.
 	MayFail
 	// Fails means that the new pod would be refused.
@@ -33,6 +35,10 @@ type Difference struct {
 	FailsAfterReboot bool
 	// Recreated is the outlook for the pod's replacement.
 	Recreated Outlook
+	// DependsOnPod is true if [Device.Pod] would have given a definite answer.
+	DependsOnPod bool
+	// LosesFixedAddress is true if the network cannot give the pod an address that the pod asks for.
+	LosesFixedAddress bool
 }
 
 // List has the differences of one device.

@@ -29,6 +29,8 @@ type fit struct {
 	devices     []devicefit.Device
 	isOnNodeNIC bool
 	pool        v2alpha1.CiliumNetworkDriverDevicePoolConfig
+	// awaitsDrain is true if the device needs an MTU that its PF gets only when no pod uses it.
+	awaitsDrain bool
 	// pod may be nil.
 	pod *corev1.Pod
 }
@@ -49,11 +51,15 @@ func (d Device) newFit(r record, request string, network *v2alpha1.CiliumNetwork
 	config := cmp.Or(known.Config(node), &v2alpha1.CiliumNetworkDriverNodeConfig{})
 	manager := r.manager
 	nics := serving.PoolStatus(config, pool).NICs
+	var comingMTU int32
 	f.pool.Claims = v2alpha1.ClaimsAny // An unknown pool must cause no refusal.
 	if wish := spec.Wish(); wish != nil {
 		f.pool = wishes.Pool(wish)
 		manager = wishes.PortOf(wish).Manager
 		nics = cmp.Or(wishes.StatusOf(config, wish.Key), &v2alpha1.WishStatus{}).NICs
+		if serving.WishOf(config, wish).RaisesMTU {
+			comingMTU = wish.SRIOV.MTU
+		}
 	}
 	for _, p := range wishes.Pools(config) {
 		if p.PoolName == pool {
@@ -65,6 +71,10 @@ func (d Device) newFit(r record, request string, network *v2alpha1.CiliumNetwork
 		nics = []v2alpha1.NICStatus{{Manager: manager, Name: "its NIC"}}
 	}
 	for _, nic := range nics {
+		if nic.MaxMTU != 0 && nic.MaxMTU < comingMTU {
+			f.awaitsDrain = f.awaitsDrain || f.recreated.MTU() > int(nic.MaxMTU)
+			nic.MaxMTU = comingMTU
+		}
 		f.devices = append(f.devices, devicefit.OnNIC(spec, nic))
 		f.isOnNodeNIC = f.isOnNodeNIC || nic.NodeNIC
 	}
@@ -88,11 +98,16 @@ func (f fit) differences() (found List) {
 			found = append(found, Difference{Text: noRestart + ", because " + r.Cause, Recreated: Fails})
 		}
 	}
+	if f.awaitsDrain {
+		found = append(found, Difference{Recreated: AfterDrain,
+			Text: "its PF gets the new MTU only after all pods on it have stopped"})
+	}
 	if f.pod == nil {
 		found = append(found, f.dependsOnContainers()...)
 	}
 	for _, doubt := range devicefit.NewDoubts(f.had, f.recreated) {
-		found = append(found, Difference{Text: "a recreated pod may not start, because " + doubt.Cause, Recreated: MayFail})
+		found = append(found, Difference{Recreated: MayFail,
+			Text: "a recreated pod may not start, because " + doubt.Cause})
 	}
 	return found
 }
@@ -119,7 +134,8 @@ func (f fit) refusals(c claimconfig.DeviceConfig) (found devicefit.Refusals) {
 // returns no limit, because the pod has started under that one.
 func (f fit) loweredTo() devicefit.Capability {
 	allowed := func(c claimconfig.DeviceConfig) devicefit.Capability {
-		most, _ := devicefit.Allowed(c, f.devices[0], devicefit.PoolFor(c, f.pool, func() bool { return f.isOnNodeNIC }))
+		pool := devicefit.PoolFor(c, f.pool, func() bool { return f.isOnNodeNIC })
+		most, _ := devicefit.Allowed(c, f.devices[0], pool)
 		return most
 	}
 	if now := allowed(f.rebooted); now < allowed(f.had) {
@@ -139,7 +155,8 @@ func (f fit) dependsOnContainers() List {
 	default:
 		return nil
 	}
-	return List{{Text: noReboot + " if a container " + condition, FailsAfterReboot: true, Recreated: MayFail}}
+	return List{{Text: noReboot + " if a container " + condition, FailsAfterReboot: true, Recreated: MayFail,
+		DependsOnPod: true}}
 }
 
 // notServed returns what else speaks against recreating a pod that has these differences.
@@ -147,7 +164,12 @@ func (d Device) notServed(found List, network *v2alpha1.CiliumNetworkDriverNetwo
 	if len(found) == 0 || found.Recreated() == Fails {
 		return nil
 	}
-	for _, kind := range []string{v2alpha1.ConditionReady, v2alpha1.ConditionServing} {
+	kinds := []string{v2alpha1.ConditionReady}
+	// A node that waits for a drain does not serve until then.
+	if !slices.ContainsFunc(found, func(d Difference) bool { return d.Recreated == AfterDrain }) {
+		kinds = append(kinds, v2alpha1.ConditionServing)
+	}
+	for _, kind := range kinds {
 		c := meta.FindStatusCondition(network.Status.Conditions, kind)
 		if c != nil && c.Status == metav1.ConditionFalse && c.ObservedGeneration == network.Generation {
 			return List{{Text: noRestart + ", because the network is not " + kind, Recreated: Fails}}

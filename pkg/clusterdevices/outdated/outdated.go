@@ -43,7 +43,8 @@ func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known C
 	}
 	if !admits(network, d.Claim.Namespace, known) {
 		found = append(found, Difference{FailsAfterReboot: true, Recreated: Fails,
-			Text: "the network's namespaceSelector no longer admits its namespace, so " + noReboot + ", and " + noRestart})
+			Text: "the network's namespaceSelector no longer admits its namespace, so " + noReboot +
+				", and " + noRestart})
 	}
 	node, pool, _ := strings.Cut(d.Pool, "/")
 	spec, ifName, err := netsettings.OnPool(&network.Spec, pool)
@@ -68,7 +69,8 @@ func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known C
 	found = slices.Concat(found, differing(compare(had, now)...), differing(addresses.differences()...),
 		ClassRefusal(d, known), d.deviceRefusal(r, spec, known), d.macRefusal(r, request, spec),
 		addresses.refusals(func() string { return d.rule(known) }))
-	// A running pod follows the limit, and can have an MTU of its own. Those differ only if the device cannot have them.
+	// A running pod follows the limit, and can have an MTU of its own. Those differ only if the device cannot have
+	// them.
 	if len(found) > 0 || r.Joined.Bandwidth != wanted.Bandwidth || r.Joined.MTU != int(spec.MTU) {
 		found = append(found, d.newFit(r, request, network, spec, known).differences()...)
 	}

@@ -133,7 +133,9 @@ func (a addressing) refusals(rule func() string) (found List) {
 	}
 	for _, fixed := range a.Addresses {
 		if fixed.IsInline() && a.own.HasAddresses() || !fixed.IsInline() && !a.canAssign(fixed.Addr, rule) {
-			found = append(found, lostAtReboot(Fails, "the network can no longer give it its fixed address %s", fixed))
+			d := lostAtReboot(Fails, "the network can no longer give it its fixed address %s", fixed)
+			d.LosesFixedAddress = true
+			found = append(found, d)
 		}
 	}
 	return found

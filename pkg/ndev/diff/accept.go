@@ -41,12 +41,13 @@ func (n *Network) conclude(accepted Acceptance) {
 	for _, changed := range n.Fields {
 		if fields != nil && !slices.Contains(fields, changed) {
 			isAccepted = false
-			n.add(Effect{Verdict: Harmful, What: "the field " + changed + " changes too, but --accept does not list it"})
+			n.add(Effect{Verdict: Harmful,
+				What: "the field " + changed + " changes too, but --accept does not list it"})
 		}
 	}
 	for i := range n.Effects {
 		e := &n.Effects[i]
-		e.Accepted = isAccepted && e.Acceptable
+		e.Accepted = isAccepted && (e.Acceptable || slices.Contains(fields, e.acceptableWith))
 		if !e.Accepted {
 			n.Verdict = worse(n.Verdict, e.Verdict)
 		}

@@ -74,6 +74,8 @@ type Effect struct {
 	// Acceptable is true if a planned change can have the effect, and Accepted if the caller has expected it.
 	Acceptable bool `json:"acceptable,omitempty"`
 	Accepted   bool `json:"accepted,omitempty"`
+	// acceptableWith is a field that makes the effect acceptable if the caller lists it.
+	acceptableWith string
 }
 
 // add joins the effects that have the same text.

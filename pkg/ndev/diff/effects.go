@@ -43,16 +43,17 @@ func (f *facts) judge(r provision.Review) *Network {
 		n.compareLimits(r.Before.Spec.Bandwidth, r.After.Spec.Bandwidth, has.Pods)
 	}
 	if has.NodeCount != nil {
-		n.compareNodes(r, had.Nodes, has.Nodes)
+		n.compareNodes(r, had.Nodes, has.Nodes, len(has.Pods) == 0 && f.mayBeOnVF(r))
 		f.addUndecidedNodes(n, r, has.Nodes)
 		f.addDrains(n, r)
 	}
 	n.comparePods(had.Pods, has.Pods)
 	f.compareNamespaces(n, r)
 	f.addDoubts(n, r)
+	n.compareCapabilities(r)
 	if len(r.Unreserved) > 0 {
-		n.add(Effect{Verdict: Harmful, Acceptable: true, What: "these addresses would leave staticRanges, so another pod " +
-			"could take one while its own pod is recreated: " + advice.Some(r.Unreserved)})
+		n.add(Effect{Verdict: Harmful, Acceptable: true, What: "these addresses would leave staticRanges, " +
+			"so another pod could take one while its own pod is recreated: " + advice.Some(r.Unreserved)})
 	}
 	if len(has.Pods) > 0 && slices.Contains(n.Fields, "addressOwner") { // A claim does not show what its pod runs.
 		n.add(Effect{Verdict: Unknown, Acceptable: true,
@@ -98,6 +99,27 @@ func (f *facts) addDoubts(n *Network, r provision.Review) {
 	}
 }
 
+// compareCapabilities warns if the network begins to refuse a container that has no securityContext.
+func (n *Network) compareCapabilities(r provision.Review) {
+	refusingSetting := func(of *network) string {
+		if of == nil {
+			return ""
+		}
+		switch c := (claimconfig.DeviceConfig{Joined: devicefit.Settings(&of.Spec, &of.Spec)}); {
+		case devicefit.IsStrict(c):
+			return "a Strict policy"
+		case devicefit.PodCapabilities(c) == v2alpha1.CapabilitiesNone:
+			return "podCapabilities: None"
+		}
+		return ""
+	}
+	if setting := refusingSetting(r.After); setting != "" && refusingSetting(r.Before) == "" {
+		n.add(Effect{Verdict: Safe, What: problem.Sprintf(
+			"a pod with the default capabilities would not start, because %s refuses NET_RAW", setting).
+			Fix("drop NET_RAW in each of its containers")})
+	}
+}
+
 // compareNamespaces names the namespaces that could newly join, and a selector that admits none.
 func (f *facts) compareNamespaces(n *Network, r provision.Review) {
 	selector := r.After.Spec.NamespaceSelector
@@ -106,7 +128,8 @@ func (f *facts) compareNamespaces(n *Network, r provision.Review) {
 	case r.Before != nil && r.Before.Spec.HasNamespacesOf(&r.After.Spec), r.Before == nil && admitsAll:
 		return
 	case admitsAll:
-		n.add(Effect{Verdict: Safe, What: "the network would open to all namespaces, also to those that are created later"})
+		n.add(Effect{Verdict: Safe,
+			What: "the network would open to all namespaces, also to those that are created later"})
 		return
 	}
 	namespaces, err := f.namespaces()
@@ -144,7 +167,8 @@ func (n *Network) compareLimits(before, after *v2alpha1.NetworkBandwidth, pods [
 		case has == had:
 			return
 		case has != 0 && (had == 0 || has < had): // Zero means no limit.
-			e = Effect{Verdict: Harmful, Acceptable: true, What: "a lower limit " + field + " would apply to the running pod"}
+			e = Effect{Verdict: Harmful, Acceptable: true,
+				What: "a lower limit " + field + " would apply to the running pod"}
 		default:
 			e = Effect{Verdict: Safe, What: "a higher or no limit " + field + " would apply to the running pod"}
 		}
@@ -177,11 +201,19 @@ func (n *Network) comparePods(before, after []networkreport.Pod) {
 		name := pod.Namespace + "/" + pod.Name
 		for _, d := range pod.Differences {
 			// Such a doubt concerns every new pod, so it is an effect on the network or on the node.
-			isAboutNewPods := d.Recreated == outdated.MayFail && !d.FailsAfterReboot
-			if !known[difference{name, pod.Interface, d}] && !isAboutNewPods {
-				n.add(Effect{Verdict: Harmful, Acceptable: d.Recreated != outdated.Fails,
-					What: "the pod would differ: " + d.Text, Pods: []string{name}})
+			isAboutNewPods := d.Recreated == outdated.AfterDrain ||
+				d.Recreated == outdated.MayFail && !d.FailsAfterReboot
+			if known[difference{name, pod.Interface, d}] || isAboutNewPods {
+				continue
 			}
+			e := Effect{Verdict: Harmful, Acceptable: d.Recreated != outdated.Fails,
+				What: "the pod would differ: " + d.Text, Pods: []string{name}}
+			// A renumbering changes the fixed addresses too, but in manifests that the command does not see.
+			if d.LosesFixedAddress && slices.Contains(n.Fields, "subnets") {
+				e.acceptableWith = "subnets"
+				e.What += "; give it a new address, and accept that with --accept " + n.Name + "=subnets"
+			}
+			n.add(e)
 		}
 	}
 }

@@ -137,7 +137,8 @@ func (f *facts) changeOf(node string, changed []provision.Review, dropped sets.S
 		if _, isSelected := slices.BinarySearch(r.Nodes, node); isSelected {
 			change.Networks = append(change.Networks, &r.After.Spec)
 		}
-		if r.Before != nil && r.Before.Spec.Device != nil && slices.ContainsFunc(f.before.Networks[r.Name].Pods, isOnNode) {
+		if r.Before != nil && r.Before.Spec.Device != nil &&
+			slices.ContainsFunc(f.before.Networks[r.Name].Pods, isOnNode) {
 			change.Held.Insert(r.Before.Spec.Wish().Key)
 		}
 	}

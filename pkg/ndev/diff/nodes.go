@@ -16,10 +16,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
-// compareNodes finds the nodes that would not serve. A plan can give some of them up, but not all.
-func (n *Network) compareNodes(r provision.Review, before, after []networkreport.Node) {
+// compareNodes finds the nodes that would not serve. A plan can give some of them up, but not all. mayBeOnVF is the
+// result of [facts.mayBeOnVF].
+func (n *Network) compareNodes(r provision.Review, before, after []networkreport.Node, mayBeOnVF bool) {
 	was, is := byName(before), byName(after)
 	anyServes := slices.ContainsFunc(after, func(node networkreport.Node) bool { return node.Trouble.Cause == "" })
+	anyUndecided := slices.ContainsFunc(r.Nodes, func(name string) bool {
+		_, isJudged := is[name]
+		return !isJudged
+	})
 	for _, node := range before {
 		_, stays := is[node.Name]
 		if !stays && node.Trouble.Cause == "" && !slices.Contains(r.Nodes, node.Name) {
@@ -42,8 +47,16 @@ func (n *Network) compareNodes(r provision.Review, before, after []networkreport
 			e.What = "the node would stop serving: " + node.Trouble.String()
 		case isKnown: // Its present trouble can hide another.
 			e.Verdict = Unknown
-			e.Acceptable = anyServes
+			e.Acceptable = anyServes || anyUndecided
 			e.What = "the node does not serve now either: " + cause
+		case !anyServes && anyUndecided:
+			e.Verdict = Unknown
+			e.Acceptable = true
+			e.What = "the node would not serve the network, and no other is known to: " + cause
+		case !anyServes && mayBeOnVF:
+			e.Verdict = Harmful
+			e.Acceptable = true
+			e.What = "no node would serve the network, unless its parent is a VF: " + node.Trouble.String()
 		case !anyServes:
 			e.Verdict = Harmful
 			e.What = "no node would serve the network: " + node.Trouble.String()
@@ -56,6 +69,13 @@ func (n *Network) compareNodes(r provision.Review, before, after []networkreport
 		n.add(Effect{Verdict: Unknown, Acceptable: true,
 			What: "no present node has the network's pools, or matches its nodeSelector"})
 	}
+}
+
+// mayBeOnVF reports whether the network's parent may be a VF that one of its nodes does not list.
+func (f *facts) mayBeOnVF(r provision.Review) bool {
+	return slices.ContainsFunc(r.Nodes, func(node string) bool {
+		return f.nodes[node].MayBeOnVF.Has(r.After.Spec.Wish().Key)
+	})
 }
 
 func byName(nodes []networkreport.Node) map[string]networkreport.Node {

@@ -18,13 +18,19 @@ import (
 )
 
 // differences returns the value for [Pod.Differences], which only a description shows.
-func (s *survey) differences(claim *resourceapi.ResourceClaim, key inventory.Key, e *entry) outdated.List {
+func (s *survey) differences(claim *resourceapi.ResourceClaim, key inventory.Key, pod string, e *entry) outdated.List {
 	if !s.isDetailed() || e.hidden {
 		return nil
 	}
-	return outdated.Differences(
-		outdated.Device{Claim: claim, Driver: key.Driver, Pool: key.Pool, Name: key.Device, Share: key.Share},
-		&v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: e.Name}, Spec: e.spec}, s.cluster)
+	device := outdated.Device{Claim: claim, Driver: key.Driver, Pool: key.Pool, Name: key.Device, Share: key.Share}
+	n := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: e.Name}, Spec: e.spec}
+	found := outdated.Differences(device, n, s.cluster)
+	// Only a preview must decide, which is worth a request for each pod.
+	if s.assumed == nil || !slices.ContainsFunc(found, func(d outdated.Difference) bool { return d.DependsOnPod }) {
+		return found
+	}
+	device.Pod = s.cluster.Pod(claim.Namespace + "/" + pod)
+	return outdated.Differences(device, n, s.cluster)
 }
 
 // podsOfDeleted continues the error about a network that does not exist, if pods are still on it. It is only a hint, so

@@ -358,7 +358,7 @@ func (s *survey) addClaim(claim *resourceapi.ResourceClaim) {
 		}
 		if e := s.networks[name]; e != nil {
 			insert(&e.DNSServers, use.DNSServers...)
-			differences := s.differences(claim, key, e)
+			differences := s.differences(claim, key, use.Pod, e)
 			e.Pods = append(e.Pods, Pod{
 				use.Namespace, use.Pod, key.Node(), use.Interface, use.Addresses, use.Learned, use.MAC,
 				stateOf(key, use), differences.Texts(), differences,

@@ -117,6 +117,9 @@ func (c *Cluster) checkTogether(ctx context.Context, changed []*Review) error {
 	was := segmentsOf(configs).Between
 	is := segmentsOf(configs, plans...).Between
 	for _, r := range changed {
+		if err := r.After.Validate(); err != nil {
+			r.Refusals = append(r.Refusals, "the network is invalid: "+err.Error())
+		}
 		// A change that leaves an existing conflict as it is does not cause it.
 		conflict := conflictOf(r.After, next, is)
 		if conflict != "" &&

@@ -10,6 +10,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -21,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/ifname"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
+	"github.com/cilium/networkdriver/pkg/kernel/linkmark"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
@@ -108,6 +110,8 @@ func readInterfaces(log *slog.Logger, sysfs string) (all []v2alpha1.HostInterfac
 			vfs, _ := nicsysfs.Number(path.Join(dir, "sriov_numvfs"))
 			most, _ := nicsysfs.Number(path.Join(dir, "sriov_totalvfs"))
 			found.VFs, found.MaxVFs = int32(vfs), int32(most)
+		}
+		if link.Type() == "device" {
 			found.MaxMTU, _ = conn.MaxMTU(attrs.Index)
 		}
 		all = append(all, found)
@@ -115,18 +119,24 @@ func readInterfaces(log *slog.Logger, sysfs string) (all []v2alpha1.HostInterfac
 	return all, nil
 }
 
-// nicName matches the names of NICs. A node that is a container has a veth with such a name.
-var nicName = regexp.MustCompile(`^(eth|en[opsx]|net|lan)[0-9]`)
+// podLinkName matches the names that CNI plugins generate for the node's end of a pod's link: a prefix and a hash, a
+// container's ID, or a pod's name and a hash.
+var podLinkName = regexp.MustCompile(`^(lxc|cali|eni|veth|azv|gke)[0-9a-f]{4}|^lxc_|^[0-9a-f]{12}|-[0-9a-f]{6}$`)
 
-// isForPods reports whether a link is the loopback, or of a type that comes and goes with pods.
+// isForPods reports whether a link is the loopback, or comes and goes with pods.
 func isForPods(link netlink.Link) bool {
 	switch link.Type() {
 	case "veth", "netkit", "macvlan", "ipvlan":
-		return !nicName.MatchString(link.Attrs().Name)
+		return podLinkName.MatchString(link.Attrs().Name) || isDriversOwn(link.Attrs())
 	case "macvtap", "tuntap", "ifb":
 		return true
 	}
 	return link.Attrs().RawFlags&unix.IFF_LOOPBACK != 0
+}
+
+func isDriversOwn(attrs *netlink.LinkAttrs) bool {
+	return strings.HasPrefix(attrs.Alias, linkmark.AliasPrefix) || attrs.Group == linkmark.UnfinishedGroup ||
+		strings.HasPrefix(attrs.Name, linkmark.PortPrefix) || linkmark.IsNodeLink(attrs.Name)
 }
 
 func describeLink(link netlink.Link, isDefault bool) v2alpha1.HostInterface {

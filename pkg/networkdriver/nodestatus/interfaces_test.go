@@ -29,6 +29,7 @@ func TestInterfacesAreBounded(t *testing.T) {
 func TestLinksOfPodsAreNotReported(t *testing.T) {
 	for name, want := range map[string]bool{
 		"lxc0123": true, "cali0123": true, "eni0123": true, "veth0123": true, "eth1": false, "ens1f0": false,
+		"uplink0": false, "veth0": false, "ndb0123": true, "cni-nd0123": true,
 	} {
 		require.Equal(t, want, isForPods(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: name}}), name)
 	}

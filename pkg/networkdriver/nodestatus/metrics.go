@@ -65,7 +65,8 @@ func NewMetrics() *Metrics {
 // Collectors returns the collectors to register.
 func (m *Metrics) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
-		m.LastConfig, m.Quarantined, m.JournalUnwritable, m.allocations, m.pools, m.failed, m.awaitingConfig, m.degraded,
+		m.LastConfig, m.Quarantined, m.JournalUnwritable, m.allocations, m.pools, m.failed,
+		m.awaitingConfig, m.degraded,
 	}
 }
 

@@ -61,7 +61,9 @@ func CapabilityOf(pod *corev1.Pod, s *corev1.SecurityContext) Capability {
 
 // names reports whether the list contains one of the spellings, ignoring case.
 func names(list []corev1.Capability, spellings ...string) bool {
-	return slices.ContainsFunc(list, func(c corev1.Capability) bool { return slices.Contains(spellings, strings.ToUpper(string(c))) })
+	return slices.ContainsFunc(list, func(c corev1.Capability) bool {
+		return slices.Contains(spellings, strings.ToUpper(string(c)))
+	})
 }
 
 // PodCapabilities returns the podCapabilities with which the device has joined its network, or "".
@@ -115,7 +117,8 @@ func allowedBy(pool poolConfig, c *config, d *Device) (most Capability, why stri
 	case d.ShareOf != "" && pool.Claims != v2alpha1.ClaimsAny:
 		return NoCapability, "on a macvlan or ipvlan parent nothing would confine the pod to its network"
 	case d.ShareOf != "":
-		return NetRaw, "on a macvlan or ipvlan parent the pod could read the frames of other pods, even after it terminates"
+		return NetRaw, "on a macvlan or ipvlan parent the pod could read the frames of other pods, " +
+			"even after it terminates"
 	case c.AllocateOnly:
 		return NetRaw, "the pod could hide a link that outlives it and stays in the CNI plugin's VLAN"
 	}
@@ -131,11 +134,13 @@ func CheckPod(c claimconfig.DeviceConfig, most Capability, pod *corev1.Pod) Refu
 		switch {
 		case has > most:
 			return Refusals{{Topic: Capabilities,
-				Cause: fmt.Sprintf("container %s has %s, which podCapabilities: %s refuses", container.Name, has.LinuxName(), most),
-				Fix:   "drop that capability, or set the network's device.podCapabilities to " + has.String()}}
+				Cause: fmt.Sprintf("container %s has %s, which podCapabilities: %s refuses",
+					container.Name, has.LinuxName(), most),
+				Fix: "drop that capability, or set the network's device.podCapabilities to " + has.String()}}
 		case IsStrict(c) && (has != NoCapability || isPrivileged):
-			return Refusals{{Topic: Policy, Fix: useBestEffort, Cause: "a Strict policy refuses container " + container.Name +
-				", which is privileged or has NET_RAW or NET_ADMIN"}}
+			return Refusals{{Topic: Policy, Fix: useBestEffort,
+				Cause: "a Strict policy refuses container " + container.Name +
+					", which is privileged or has NET_RAW or NET_ADMIN"}}
 		}
 	}
 	return nil

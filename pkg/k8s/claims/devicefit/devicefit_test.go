@@ -40,7 +40,8 @@ func TestCheck(t *testing.T) {
 		{"dummy", "", "dhcp: {}", Addressing, "network lan uses DHCP, but a dummy interface reaches no server"},
 		{"ipoib", "", "dhcp: {}", Addressing, "only on Ethernet"},
 		{"netdev", "keepAddresses: true", "dhcp: {}", Addressing, "keepAddresses"},
-		{"macvlan", "", "reachableFromNode: true, device: {macvlan: {ifName: eth0, mode: vepa}}", NodePath, "mode vepa"},
+		{"macvlan", "", "reachableFromNode: true, device: {macvlan: {ifName: eth0, mode: vepa}}",
+			NodePath, "mode vepa"},
 		{"sr-iov", "rdma: true", "bandwidth: {egress: 1M}", Bandwidth, "RDMA bypasses"},
 		{"sr-iov", "userspace: true", "bandwidth: {ingress: 1M}", Bandwidth, "no kernel interface"},
 		{"sr-iov", "rdma: true", "policy: {mode: Strict}", Policy, "remove the parameter rdma"},
@@ -65,6 +66,11 @@ func TestDoubtsAreNoRefusals(t *testing.T) {
 		{"", "subnets: [{cidr: 'fd00::/64', gateway: 'fd00::1'}], routes: [{to: '::/0'}]", "the route to ::/0"},
 		{"", "interface: {features: {nonsense: true}}", "lacks nonsense"},
 		{"", "interface: {gsoMaxSize: 99999}", "GSO"},
+		{"driver: vfio-pci", "vf: {minTxRate: 100}", "vf.minTxRate"},
+		{"driver: vfio-pci", "vf: {linkState: Enable}", "vf.linkState"},
+		{"driver: vfio-pci", "vlan: 7, vlanProtocol: 802.1ad", "802.1ad"},
+		{"clock: Read", "", "PTP hardware clock"},
+		{"", "vlan: 7, vlanProtocol: 802.1Q, vf: {minTxRate: 0}", ""},
 		{"", fmt.Sprintf(routed, ", preferred: true"), ""},
 		{"", fmt.Sprintf(routed, ", metric: 2000"), ""},
 		{"", plain + ", policyRouting: {}", ""},
@@ -83,7 +89,8 @@ func TestDoubtsAreNoRefusals(t *testing.T) {
 
 func TestCheckPod(t *testing.T) {
 	ordinary := new(parse[corev1.Pod](t, "spec: {containers: [{name: app}]}"))
-	modest := new(parse[corev1.Pod](t, "spec: {containers: [{name: app, securityContext: {capabilities: {drop: [ALL]}}}]}"))
+	modest := new(parse[corev1.Pod](t,
+		"spec: {containers: [{name: app, securityContext: {capabilities: {drop: [ALL]}}}]}"))
 	strict, _ := join(t, "", "policy: {mode: Strict}")
 	require.Empty(t, CheckPod(config{}, NetRaw, ordinary))
 	require.Len(t, CheckPod(config{}, NoCapability, ordinary).About(Capabilities), 1)

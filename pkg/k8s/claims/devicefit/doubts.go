@@ -35,8 +35,13 @@ func NewDoubts(before, after claimconfig.DeviceConfig) (found []Doubt) {
 }
 
 func doubtsAbout(c config) (found []Doubt) {
+	found = doubtsAboutVF(c) // The PF applies these, whichever driver the VF has.
 	if hasNoInterface(&c, &Device{}) {
-		return nil
+		return found
+	}
+	if c.Clock != "" {
+		found = append(found, Doubt{"deviceClass.clock fails if the NIC has no PTP hardware clock",
+			"look for one with ethtool -T on a node", string(c.Clock)})
 	}
 	for _, r := range mainRoutes(c) {
 		if r.To.Bits() == 0 && r.Key().Metric == ipspec.Metric(r.To, 0) {
@@ -49,8 +54,9 @@ func doubtsAbout(c config) (found []Doubt) {
 	link := c.LinkSettings()
 	for _, name := range slices.Sorted(maps.Keys(link.Features)) {
 		found = append(found, Doubt{
-			Cause: fmt.Sprintf("interface.features fails if the NIC lacks %s or cannot set it to %t", name, link.Features[name]),
-			Fix:   "use a name that ethtool -k lists, and not as fixed",
+			Cause: fmt.Sprintf("interface.features fails if the NIC lacks %s or cannot set it to %t",
+				name, link.Features[name]),
+			Fix: "use a name that ethtool -k lists, and not as fixed",
 		})
 	}
 	if link.Sizes != (netsettings.Sizes{}) {
@@ -61,6 +67,27 @@ func doubtsAbout(c config) (found []Doubt) {
 		value, _ := json.Marshal(link.Tuning) // It has only plain values.
 		found = append(found, Doubt{"rings, channels and coalescing fail if the NIC does not support their values",
 			"compare them with ethtool -g, -l and -c on a node", string(value)})
+	}
+	return found
+}
+
+func doubtsAboutVF(c config) (found []Doubt) {
+	if c.Joined == nil {
+		return nil
+	}
+	add := func(setting, value string) {
+		found = append(found, Doubt{setting + " fails if the PF's driver does not support it, as many do not",
+			"try it with one pod on such a card first", value})
+	}
+	vf := c.Joined.VF
+	if vf.MinTxRate != nil && *vf.MinTxRate > 0 {
+		add("vf.minTxRate", fmt.Sprint(*vf.MinTxRate))
+	}
+	if vf.LinkState != "" { // Even Auto is refused on a PF in switchdev mode.
+		add("vf.linkState", vf.LinkState)
+	}
+	if c.Joined.VLANProtocol == v2alpha1.VlanProtocol8021ad {
+		add("vlanProtocol: 802.1ad", "")
 	}
 	return found
 }

@@ -45,7 +45,8 @@ func checkKind(c *config, d *Device) *Refusal {
 			"request an IPoIB child, or remove the key and let the subnet manager assign the partition",
 			"remove spec.partitionKey")
 	case c.IsTuned() && !d.Kind.IsHardware:
-		return refuse("sets rings, channels, coalescing or busy polling, but "+d.Noun+" has no hardware queues of its own",
+		return refuse("sets rings, channels, coalescing or busy polling, but "+d.Noun+
+			" has no hardware queues of its own",
 			"request a VF or a physical NIC, or use another network", "remove them from spec.interface")
 	case d.Kind.Name == devicekind.SRIOV && c.LinkSettings().Promiscuous && !ptr.Deref(c.Rights().Trust, false):
 		const trust = "set vf.trust in the network"
@@ -66,7 +67,8 @@ func checkRDMA(c *config, d *Device) *Refusal {
 			Fix("load the NIC's RDMA kernel module on the node, or select devices whose rdma attribute is true")
 		if d.ShareOf != "" {
 			err = problem.Errorf("rdma: %s shares no RDMA device", d.ShareOf).
-				Fix("ask an administrator to set parents[].rdma in the NodeConfig, or select devices whose rdma attribute " +
+				Fix("ask an administrator to set parents[].rdma in the NodeConfig, or select devices " +
+					"whose rdma attribute " +
 					"is true")
 		}
 		return &Refusal{Err: err, Cause: d.NIC + " has no RDMA device",
@@ -88,7 +90,8 @@ func checkMode(c *config, d *Device) *Refusal {
 	case d.Mode != "L3":
 		return nil
 	case c.VLAN() != 0:
-		cause = problem.Errorf("vlan: the node routes for L3 subinterfaces of %s and is not in VLAN %d", d.NIC, c.VLAN())
+		cause = problem.Errorf("vlan: the node routes for L3 subinterfaces of %s and is not in VLAN %d",
+			d.NIC, c.VLAN())
 	case c.UsesDHCP():
 		cause = problem.Errorf("network: %s uses DHCP, but L3 subinterfaces of %s cannot broadcast", c.Network, d.NIC)
 	case c.SLAAC() != nil:
@@ -103,11 +106,16 @@ func checkMode(c *config, d *Device) *Refusal {
 func checkParent(c *config, d *Device) *Refusal {
 	switch {
 	case d.Kind == nil:
+	case d.MaxMTU != 0 && c.MTU() > d.MaxMTU && d.Kind.Name == devicekind.Netdev:
+		cause := fmt.Sprintf("%s supports at most the MTU %d", d.NIC, d.MaxMTU)
+		return &Refusal{Err: problem.Errorf("mtu: %s", cause).Fix("lower it"),
+			Cause: cause, Fix: "lower the network's MTU"}
 	case d.MaxMTU != 0 && c.MTU() > d.MaxMTU && !(c.VLAN() != 0 && d.VLANsHaveOwnMTU):
 		return &Refusal{
 			Err: problem.Errorf("mtu: %d is more than the MTU of the %s parent %s, which is %d",
 				c.MTU(), d.Kind.Name, d.NIC, d.MaxMTU).Fix("lower it, or ask an administrator to raise the parent's"),
-			Cause: fmt.Sprintf("%s has the MTU %d", d.NIC, d.MaxMTU), Fix: "raise it on the node, or lower the network's MTU",
+			Cause: fmt.Sprintf("%s has the MTU %d", d.NIC, d.MaxMTU),
+			Fix:   "raise it on the node, or lower the network's MTU",
 		}
 	case c.Driver != "" && !d.Kind.IsHardware && devicekind.Of(d.Kind.Name).IsBuiltIn():
 		return refusal("a device on "+d.NIC+" has no driver of its own",
@@ -124,14 +132,17 @@ func checkParent(c *config, d *Device) *Refusal {
 func checkUserspace(c *config, d *Device) *Refusal {
 	refuse := func(settings, cause, fix string) *Refusal {
 		return &Refusal{Cause: cause, Fix: fix, Err: problem.Errorf(
-			"network: %s has %s, but the device has no interface", c.Network, settings).Fix("use a network without them")}
+			"network: %s has %s, but the device has no interface", c.Network, settings).
+			Fix("use a network without them")}
 	}
 	switch n := c.Joined; {
 	case !hasNoInterface(c, d):
 	case len(c.InterfaceSysctlIPv4)+len(c.InterfaceSysctlIPv6) > 0 || c.Bond != nil:
 		return &Refusal{
-			Err:   errors.New("driver: the device has no interface that could have sysctls or join a bond; remove them"),
-			Cause: "a device with a userspace driver can have no sysctls and join no bond", Fix: "remove them from the claim",
+			Err: errors.New("driver: the device has no interface that could have sysctls or join a bond; " +
+				"remove them"),
+			Cause: "a device with a userspace driver can have no sysctls and join no bond",
+			Fix:   "remove them from the claim",
 		}
 	case n == nil:
 	case c.IsTuned():

@@ -19,7 +19,8 @@ type networkSpec = v2alpha1.CiliumNetworkDriverNetworkSpec
 func Settings(spec, onPool *networkSpec) *netsettings.Network {
 	n := netsettings.Of(onPool)
 	if len(onPool.Subnets) > 0 {
-		n.Offer, _ = netsettings.OfferOf(spec, onPool, onPool.Subnets) // The status of an invalid network has the error.
+		// The status of an invalid network has the error.
+		n.Offer, _ = netsettings.OfferOf(spec, onPool, onPool.Subnets)
 	}
 	return n
 }

@@ -61,7 +61,8 @@ func checkNodePath(c *config, d *Device) *Refusal {
 	}
 	fix += ", or remove the network's spec.reachableFromNode"
 	return &Refusal{
-		Err:   problem.Refusal(problem.Errorf("network %s has reachableFromNode, which %s", c.Network, cause).Fix("%s", fix)),
+		Err: problem.Refusal(problem.Errorf("network %s has reachableFromNode, which %s", c.Network, cause).
+			Fix("%s", fix)),
 		Cause: "reachableFromNode " + cause, Fix: fix,
 	}
 }
