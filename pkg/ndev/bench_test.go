@@ -149,6 +149,9 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case strings.HasSuffix(r.URL.Path, "/pods"):
 		to, m := meta(l.claims)
 		pods := &corev1.PodList{ListMeta: m}
+		if from == 0 {
+			pods.Items = append(pods.Items, runningOperator())
+		}
 		for i := from; i < to; i++ {
 			claim := claimOf(fmt.Sprintf("app-%d-net-x7k2p", i), 1+i%100)
 			pods.Items = append(pods.Items, corev1.Pod{
@@ -199,6 +202,20 @@ func newLarge(tb testing.TB, nodes, perNode, claims int) string {
 	server := httptest.NewServer(&large{nodes, perNode, claims, withKind{serializer, scheme}})
 	tb.Cleanup(server.Close)
 	return server.URL
+}
+
+// runningOperator vouches for the NodeConfigs of a cluster whose agents have no pods.
+func runningOperator() corev1.Pod {
+	return corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{Name: "operator", Namespace: "kube-system", Labels: map[string]string{
+			"app.kubernetes.io/name": "cilium-network-driver", "app.kubernetes.io/component": "operator",
+		}},
+		Spec: corev1.PodSpec{Containers: []corev1.Container{{Image: "operator:v1"}}},
+		Status: corev1.PodStatus{
+			Phase:      corev1.PodRunning,
+			Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}},
+		},
+	}
 }
 
 // withKind encodes lists with the kinds that they have in the scheme.

@@ -24,6 +24,9 @@ import (
 // returned to the host.
 const repairInterval = 10 * time.Second
 
+// clusterCIDRsInterval is long, because each check is a request to the API server.
+const clusterCIDRsInterval = 15 * time.Minute
+
 const lockJob = "node-lock"
 
 // jobs returns the agent's jobs, each with the phase that it needs. They stop in reverse order, so that a running job
@@ -44,17 +47,7 @@ func (a *agent) jobs() []job.Job {
 		a.job("node-subnets", phase.Alone, func(ctx context.Context, _ cell.Health) error {
 			return a.Cluster.FollowNode(ctx, hostnet.OwnPrefixes(a.Logger), a.Node.Addresses)
 		}),
-		a.once("cluster-cidrs", phase.Configured, func(ctx context.Context) error {
-			if a.Cluster.List() != nil { // The operator finds the API servers itself.
-				return nil
-			}
-			cidrs, _ := a.Config.clusterIPSet() // Config.complete has checked the flag
-			if message := nodestatus.CheckClusterCIDRs(ctx, a.Logger, a.Clientset, cidrs); message != "" {
-				a.OutsideClusterCIDRs.Set(message)
-				a.Events.WarnNode(serving.ReasonOutsideClusterCIDRs, message)
-			}
-			return nil
-		}),
+		a.once("cluster-cidrs", phase.Configured, a.followClusterCIDRs),
 		a.once("foreign-mounts", phase.Launched, func(ctx context.Context) error {
 			return a.ForeignMounts.Report(ctx, a.Logger, a.Events)
 		}),
@@ -78,6 +71,24 @@ func (a *agent) jobs() []job.Job {
 		}))
 	}
 	return append(jobs, a.job("driver", phase.Alone, a.Run))
+}
+
+// followClusterCIDRs reports the API servers that --cluster-cidrs omits, for as long as it does.
+func (a *agent) followClusterCIDRs(ctx context.Context) error {
+	cidrs, _ := a.Config.clusterIPSet() // Config.complete has checked the flag
+	check := func() string {
+		if a.Cluster.List() != nil { // The operator finds the API servers itself.
+			return ""
+		}
+		return nodestatus.CheckClusterCIDRs(ctx, a.Logger, a.Clientset, cidrs)
+	}
+	nodestatus.Recheck(ctx, clusterCIDRsInterval, check, func(message string) {
+		a.OutsideClusterCIDRs.Set(message)
+		if message != "" {
+			a.Events.WarnNode(serving.ReasonOutsideClusterCIDRs, message)
+		}
+	})
+	return nil
 }
 
 // job returns a job that starts in the given phase, and is restarted after each failure until the agent stops.

@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
@@ -147,7 +148,8 @@ func (t *diagnoser) checkRisks() {
 		if !hasCause || inventory.IsPrepared(d.Use) { // Otherwise the agent may have refused the claim for them.
 			t.checkForeignParameters(state)
 		}
-		if t.checkAgent() || hasCause && !isReady(d) { // The rest may be why the device is not in the pod.
+		// The rest may be why the device is not in the pod.
+		if t.checkAgentOf(d) || hasCause && !isReady(d) {
 			continue
 		}
 		if slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Kind == "slice" }) {
@@ -160,6 +162,16 @@ func (t *diagnoser) checkRisks() {
 				advice.Split(message, "restart the agent's pod, which installs the hook"))
 		}
 	}
+}
+
+// checkAgentOf is checkAgent, except that a device in a running pod loses nothing to a journal that is full.
+func (t *diagnoser) checkAgentOf(d *inventory.Device) bool {
+	config := t.configs[t.pod.Spec.NodeName]
+	if config != nil && serving.Agent(config).Reason == serving.ReasonJournalUnwritable &&
+		t.pod.Status.Phase == corev1.PodRunning && isReady(d) {
+		return false
+	}
+	return t.checkAgent()
 }
 
 // checkForeignParameters looks for parameters for a driver that has no device in the claim.

@@ -71,7 +71,8 @@ func (s *store) summary() State {
 			r.problem = "is missing, outdated or Cilium's own"
 		}
 		if r.problem != "" {
-			return State{Known: true, Problem: fmt.Sprintf("the CRD of %s %s; %s", kind, r.problem, Repair)}
+			cause := fmt.Sprintf("the CRD of %s %s", kind, r.problem)
+			return State{Known: true, Problem: cause + "; " + Repair, Cause: cause}
 		}
 		absent = append(absent, r.absent...)
 		if len(r.absent) > 0 {

@@ -34,6 +34,8 @@ type State struct {
 	Known bool
 	// Problem states what is wrong and how to repair it. It is empty if the CRDs are usable.
 	Problem string
+	// Cause is the part of Problem that [Repair] removes. It is empty if the CRDs could not be checked.
+	Cause string
 	// Outdated names the usable CRDs that lack fields of this release, and how to repair them. It may be empty.
 	Outdated string
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -57,4 +58,6 @@ func (m *Metrics) done(operation string, start time.Time, err error) {
 }
 
 // isRefusal reports whether a pod has asked for what it cannot have. That is no failure of the node.
-func isRefusal(err error) bool { return admission.IsPermanent(err) || problem.IsRefusal(err) }
+func isRefusal(err error) bool {
+	return admission.IsPermanent(err) || problem.IsRefusal(err) || devicefit.IsMisconfiguration(err)
+}

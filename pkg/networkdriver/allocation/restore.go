@@ -186,6 +186,7 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 					"claim", other.Claim(), "pod", other.Pod(), "otherClaim", row.Claim(), "otherPod", row.Pod())
 				continue
 			}
+			noteRemark(r.published(c.object, row).Conditions, row, journaled[row.DeviceName])
 			noted, err := r.claimEntry(ctx, row, journaled)
 			if err != nil {
 				return err

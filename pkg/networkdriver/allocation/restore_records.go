@@ -156,24 +156,42 @@ func (r *Restorer) governing(row *tables.DRAAllocation) string {
 	return cmp.Or(r.Pools.Of(d, slices.Values([]*tables.DRAAllocation{row})), row.Pool)
 }
 
+// published returns the entry of a row's device in its claim's status, or an empty one.
+func (r *Restorer) published(claim *resourceapi.ResourceClaim, row *tables.DRAAllocation,
+) resourceapi.AllocatedDeviceStatus {
+	for _, entry := range claim.Status.Devices {
+		if entry.Driver == r.DriverName && entry.Pool == pools.Name(r.NodeName, row.Pool) &&
+			entry.Device == row.Published() && ptr.Deref(entry.ShareID, "") == string(row.ShareID) {
+			return entry
+		}
+	}
+	return resourceapi.AllocatedDeviceStatus{}
+}
+
 // notePublished gives a restored row what its claim's status says about the device, so that the restart changes nothing.
 func (r *Restorer) notePublished(claim *resourceapi.ResourceClaim, row *tables.DRAAllocation) {
-	for _, entry := range claim.Status.Devices {
-		if entry.Driver != r.DriverName || entry.Pool != pools.Name(r.NodeName, row.Pool) ||
-			entry.Device != row.Published() || ptr.Deref(entry.ShareID, "") != string(row.ShareID) {
-			continue
-		}
-		if entry.NetworkData != nil {
-			row.FormerIPs = entry.NetworkData.IPs
-		}
-		if c := meta.FindStatusCondition(entry.Conditions, claimdevices.ConditionFramesDropped); c != nil {
-			row.FormerDrops = tables.FormerCondition{Reason: c.Reason, Message: c.Message}
-		}
-		noteReported(entry.Conditions, row)
-		// The first update of the policy replaces this.
-		if c := meta.FindStatusCondition(entry.Conditions, netpolicy.ConditionPolicyEnforced); c != nil {
-			row.Policy = tables.PolicyState{Reason: c.Reason, Message: c.Message}
-		}
+	entry := r.published(claim, row)
+	if entry.NetworkData != nil {
+		row.FormerIPs = entry.NetworkData.IPs
+	}
+	if c := meta.FindStatusCondition(entry.Conditions, claimdevices.ConditionFramesDropped); c != nil {
+		row.FormerDrops = tables.FormerCondition{Reason: c.Reason, Message: c.Message}
+	}
+	noteReported(entry.Conditions, row)
+	// The first update of the policy replaces this.
+	if c := meta.FindStatusCondition(entry.Conditions, netpolicy.ConditionPolicyEnforced); c != nil {
+		row.Policy = tables.PolicyState{Reason: c.Reason, Message: c.Message}
+	}
+}
+
+// noteRemark gives a row the remark that its claim shows, unless the journal has the row, whose remarks are newer.
+func noteRemark(conditions []metav1.Condition, row, journaled *tables.DRAAllocation) {
+	if journaled != nil && journaled.ClaimUID == row.ClaimUID {
+		return
+	}
+	c := meta.FindStatusCondition(conditions, claimdevices.ConditionHealthy)
+	if c != nil && claimdevices.WeightOf(c.Reason) != claimdevices.NoRemark {
+		row.Remarks = row.Remarks.With(c.Reason, c.Message)
 	}
 }
 

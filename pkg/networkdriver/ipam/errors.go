@@ -61,8 +61,12 @@ func (al *Allocator) takenError(ctx context.Context, row *tables.DRAAllocation,
 	taken := fmt.Sprintf("address %s is taken by %s", holder.Spec.Address, describeHolder(row, holder))
 	message := problem.Sprintf("%s", taken).
 		Fix("request another address, or ask an administrator to check %s %s", v2alpha1.AddressKind, holder.Name)
-	if why := al.explainHolder(ctx, row, holder); why != "" {
+	why, isFault := al.explainHolder(ctx, row, holder)
+	if why != "" {
 		message = taken + "; " + why
+	}
+	if isFault {
+		return &holderError{message, errFull, holder}
 	}
 	return &holderError{message, problem.Refusal(errFull), holder}
 }

@@ -31,47 +31,47 @@ type Cluster interface {
 }
 
 // explainHolder returns why the holder still has an address, and the fix. It returns "" if it cannot find out, or if
-// the holder is another tenant.
+// the holder is another tenant. isFault is true if the cluster, and not the tenant, keeps the address in use.
 func (al *Allocator) explainHolder(ctx context.Context, row *tables.DRAAllocation,
-	holder *v2alpha1.CiliumNetworkDriverAddress) string {
+	holder *v2alpha1.CiliumNetworkDriverAddress) (why string, isFault bool) {
 	spec := &holder.Spec
 	if spec.Namespace != row.ClaimNamespace {
-		return ""
+		return "", false
 	}
 	if spec.State == v2alpha1.AddressReleased {
 		return problem.Sprintf("the network's addressReuse reserves it for the next pod of that name").
-			Fix("request another address, or ask an administrator to delete %s %s", v2alpha1.AddressKind, holder.Name)
+			Fix("request another address, or ask an administrator to delete %s %s", v2alpha1.AddressKind, holder.Name), false
 	}
 	if kubevirt.IsLeftToGuest(holder.Labels) {
 		return problem.Sprintf("that pod's virtual machine has migrated, and its guest may still use the address").
-			Fix("request another address, or restart that virtual machine")
+			Fix("request another address, or restart that virtual machine"), false
 	}
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
 	switch node, err := al.cluster.Nodes().Get(ctx, spec.Node, metav1.GetOptions{ResourceVersion: "0"}); {
 	case apierrors.IsNotFound(err) || err == nil && isOutOfService(node):
 		return problem.Sprintf("that node is deleted or out of service").
-			Fix("wait until the operator releases its addresses")
+			Fix("wait until the operator releases its addresses"), true
 	case err == nil && !isReady(node):
 		return problem.Sprintf("that node is not ready, and the pod may still run there").
 			Fix("start the node, or, if it is powered off, delete the Node or taint it with %s",
-				corev1.TaintNodeOutOfService)
+				corev1.TaintNodeOutOfService), true
 	}
 	pod, err := al.readPod(ctx, spec.Namespace, spec.Pod.Name)
 	switch {
 	case err != nil:
-		return ""
+		return "", false
 	case string(pod.UID) != spec.Pod.UID, pod.Status.Phase == corev1.PodSucceeded, pod.Status.Phase == corev1.PodFailed:
 		return problem.Sprintf("that pod has terminated, but its node has not released the address yet").
-			Fix("if this lasts, check the agent there")
+			Fix("if this lasts, check the agent there"), true
 	case pod.DeletionTimestamp != nil:
-		return problem.Sprintf("that pod is terminating").Fix("wait until it has stopped")
+		return problem.Sprintf("that pod is terminating").Fix("wait until it has stopped"), false
 	}
 	own, err := al.readPod(ctx, row.ClaimNamespace, row.PodName)
 	if err != nil {
-		return ""
+		return "", false
 	}
-	return explainRivals(own, pod)
+	return explainRivals(own, pod), false
 }
 
 // readPod returns an empty pod if none has the name. The agent may list pods, but not get them.

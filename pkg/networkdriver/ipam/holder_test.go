@@ -5,6 +5,7 @@ package ipam
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 func replicaOf(row *tables.DRAAllocation, hash string) *corev1.Pod {
@@ -57,6 +59,8 @@ func TestTakenAddressNamesTheWayOut(t *testing.T) {
 		_, err = n.Allocate(t.Context(), row, n.save)
 		assert.ErrorContains(t, err, want)
 		assert.ErrorIs(t, err, ErrUnavailable)
+		faults := []string{"check the agent there", "node is not ready", "the operator releases"}
+		assert.Equal(t, !slices.Contains(faults, want), problem.IsRefusal(err), want)
 
 		api.ClearActions()
 		row.ClaimNamespace = "another"

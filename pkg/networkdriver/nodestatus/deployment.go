@@ -121,6 +121,22 @@ func CheckClusterCIDRs(ctx context.Context, log *slog.Logger, api kubernetes.Int
 	return ""
 }
 
+// Recheck calls check at the interval until ctx ends, and reports each result that differs from the one before.
+func Recheck(ctx context.Context, interval time.Duration, check func() string, report func(message string)) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for last := ""; ctx.Err() == nil; {
+		if message := check(); message != last && ctx.Err() == nil {
+			last = message
+			report(message)
+		}
+		select {
+		case <-ctx.Done():
+		case <-ticker.C:
+		}
+	}
+}
+
 func endpointsOutside(cidrs *netipx.IPSet, slice *discoveryv1.EndpointSlice) (prefixes []string) {
 	for _, endpoint := range slice.Endpoints {
 		for _, text := range endpoint.Addresses {

@@ -41,7 +41,7 @@ const (
 	ReasonRegistering        = problem.ReasonRegistering
 	ReasonRegistrationFailed = problem.ReasonRegistrationFailed
 	ReasonPublicationFailed  = problem.ReasonPublicationFailed
-	ReasonJournalUnwritable  = "JournalUnwritable"
+	ReasonJournalUnwritable  = serving.ReasonJournalUnwritable
 
 	ReasonAsConfigured     = "AsConfigured"
 	ReasonInProgress       = problem.ReasonInProgress

@@ -120,10 +120,9 @@ func (s *Sources) findSilentGateways(rows []*tables.DRAAllocation, found podsByS
 		for _, row := range rows {
 			namespaces.Insert(row.ClaimNamespace)
 		}
-		// One tenant's mistake does not silence a network's gateway for the pods of another.
 		isShared := g.network != "" && namespaces.Len() > 1
 		for _, row := range rows {
-			found.add(series{traffic.ReasonGatewaySilent, !isShared && s.tenantCanSilence(row, g.address)}, row.PodUID)
+			found.add(series{traffic.ReasonGatewaySilent, s.tenantCanSilence(row, g.address, isShared)}, row.PodUID)
 		}
 	}
 }

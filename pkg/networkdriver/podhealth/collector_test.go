@@ -88,6 +88,15 @@ func TestWhatATenantCanCause(t *testing.T) {
 	ownRoute := func(r *tables.DRAAllocation) { r.Config.Routes = []types.Route{{Via: netip.MustParseAddr(gateway)}} }
 	noNetwork := func(r *tables.DRAAllocation) { r.Config = types.DeviceConfig{} }
 	ownMAC := func(r *tables.DRAAllocation) { r.Config.MAC = "02:00:00:00:00:01" }
+	ownMTU := func(r *tables.DRAAllocation) { r.Config.PodMTU = 4000 }
+	ownPort := func(r *tables.DRAAllocation) { r.Config.BridgePort = &types.BridgePort{} }
+	sameRouter := func(r *tables.DRAAllocation) {
+		ownRoute(r)
+		r.Config.Joined.Routes = []types.Route{{To: netip.MustParsePrefix("10.0.0.0/8"), Via: r.Config.Routes[0].Via}}
+	}
+	ofNIC := func(cause string, change func(*tables.DRAAllocation)) []device {
+		return []device{{pod: "a", cause: cause, of: types.OfPF, change: change}}
+	}
 	for name, tt := range map[string]struct {
 		devices []device
 		want    string
@@ -110,7 +119,19 @@ func TestWhatATenantCanCause(t *testing.T) {
 		"the claim's own VLAN": {
 			[]device{{pod: "a", cause: "VLANFiltered", of: types.OfPF, change: noNetwork}}, "VLANFiltered true", 1,
 		},
-		"a link that is set down": {[]device{{pod: "admin", cause: "InterfaceDown"}}, "InterfaceDown true", 1},
+		"one wrong route in two namespaces": {
+			[]device{{pod: "a", change: ownRoute}, {pod: "b", namespace: "b", change: ownRoute}},
+			"GatewaySilent true", 2,
+		},
+		"a route to the network's router": {[]device{{pod: "a", change: sameRouter}}, "GatewaySilent false", 1},
+		"the network's MTU":               {ofNIC("MTUTooSmall", nil), "MTUTooSmall false", 1},
+		"the claim's MTU":                 {ofNIC("MTUTooSmall", ownMTU), "MTUTooSmall true", 1},
+		"a blocked uplink":                {ofNIC("BridgeFiltered", nil), "BridgeFiltered false", 1},
+		"the claim's port":                {ofNIC("BridgeFiltered", ownPort), "BridgeFiltered true", 1},
+		"the network's VLAN":              {ofNIC("VLANFiltered", nil), "VLANFiltered false", 1},
+		"the claim's trunk":               {ofNIC("VLANFiltered", ownPort), "VLANFiltered true", 1},
+		"a chosen MAC's lease":            {ofNIC("LeaseLost", ownMAC), "LeaseLost true", 1},
+		"a link that is set down":         {[]device{{pod: "admin", cause: "InterfaceDown"}}, "InterfaceDown true", 1},
 	} {
 		require.Equal(t, map[string]float64{tt.want: tt.pods}, scrape(t, tt.devices), name)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -102,7 +103,7 @@ func Permit(dev types.Device, cfg types.DeviceConfig, pool poolConfig) error {
 	}
 	return l.onNodeNIC(cfg, func(_ *rtlink.Conn, lower netlink.Link, isOwn string) error {
 		if refusal := nodeNICRefusal(isOwn, l.placement.Mode, pool); refusal != "" {
-			return problem.Refusal(fmt.Errorf("%s %s", lower.Attrs().Name, refusal))
+			return devicefit.Misconfiguration(fmt.Errorf("%s %s", lower.Attrs().Name, refusal))
 		}
 		return nil
 	})

@@ -198,3 +198,23 @@ func TestOneFailedRequestIsNoSilence(t *testing.T) {
 	h.noteGateway(silence{}, now)
 	require.Zero(t, h.notices(now))
 }
+
+func TestForgedFramesDoNotHideASilentGateway(t *testing.T) {
+	c := condition{
+		report:  reportOf(map[traffic.Cause]episode{traffic.ForeignMAC: {packets: 3}}, nil),
+		notices: traffic.Notices{SilentGateway: netip.MustParseAddr("10.1.0.1")},
+	}
+	var former tables.FormerCondition
+	former.Reason, former.Message = c.describe()
+	require.Equal(t, traffic.ReasonGatewaySilent, former.Reason)
+	require.Regexp(t, "^gateway 10.1.0.1 .* 3 packets", former.Message)
+
+	reason, message := formerCondition(former).describe()
+	require.Equal(t, former, tables.FormerCondition{Reason: reason, Message: message}, "after a restart")
+	require.Equal(t, traffic.ForeignMAC,
+		mostForged(map[traffic.Cause]uint64{traffic.ForeignMAC: 3, traffic.ForeignSource: 1, traffic.BandwidthEgress: 9}))
+
+	c.notices = traffic.Notices{Egress: 1}
+	reason, _ = c.describe()
+	require.Equal(t, traffic.ForeignMAC.String(), reason)
+}

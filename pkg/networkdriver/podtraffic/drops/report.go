@@ -26,9 +26,13 @@ type condition struct {
 	silent netip.Addr
 }
 
-// describe prefers the reason of forged frames, which can also be why a gateway does not answer.
+// describe prefers the reason of a silent gateway, so that a tenant's forged frames do not hide a dead router.
 func (c condition) describe() (reason, message string) {
-	return cmp.Or(c.report.reason.String(), c.notices.Reason()), c.notices.Before(c.report.message)
+	message = c.notices.Before(c.report.message)
+	if c.notices.SilentGateway.IsValid() {
+		return traffic.ReasonGatewaySilent, message
+	}
+	return cmp.Or(c.report.reason.String(), c.notices.Reason()), message
 }
 
 // report describes forged frames. It has addresses that the pod itself has sent from, and no names.

@@ -37,6 +37,8 @@ func formerCondition(former tables.FormerCondition) condition {
 	c := condition{notices: notices, silent: notices.SilentGateway}
 	if reason := traffic.ParseCause(former.Reason); reason != 0 && !reason.IsIntended() {
 		c.report = report{reason: reason, message: rest}
+	} else if former.Reason == traffic.ReasonGatewaySilent { // The counters have the cause of the rest.
+		c.report = report{message: rest}
 	}
 	return c
 }
@@ -105,7 +107,11 @@ func (m *Monitor) resumedHistory(i podinterface.Interface, counted map[traffic.C
 		}
 	}
 	h.reportedAt = now
-	switch r := formerCondition(former).report; {
+	r := formerCondition(former).report
+	if r.reason == 0 && r.message != "" {
+		r.reason = mostForged(counted)
+	}
+	switch {
 	case former.IsUnknown:
 		h.report = reportOf(h.episodes, examples)
 	case counted[r.reason] > 0:
@@ -115,6 +121,16 @@ func (m *Monitor) resumedHistory(i podinterface.Interface, counted map[traffic.C
 		h.report = report{slices.Sorted(maps.Keys(h.episodes)), r.reason, r.message}
 	}
 	return h
+}
+
+// mostForged returns the cause of forged frames that has the most packets, or zero.
+func mostForged(counted map[traffic.Cause]uint64) (most traffic.Cause) {
+	for _, cause := range traffic.Causes() {
+		if !cause.IsIntended() && counted[cause] > counted[most] {
+			most = cause
+		}
+	}
+	return most
 }
 
 // awaitingBaseline returns the resumed interfaces that have no baseline yet. It forgets those whose pods are gone.
