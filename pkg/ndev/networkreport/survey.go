@@ -161,9 +161,8 @@ func (s *survey) readNetworks(ctx context.Context) error {
 		return class, s.classes != nil
 	}
 	// The check is only a hint, so a caller who may not list CRDs gets no warning.
-	if crds, _ := crdschema.Read(ctx, s.read.Kube.Discovery().RESTClient()); crds.Problem != "" {
-		cause, fix, _ := strings.Cut(crds.Problem, "; ")
-		s.outage = advice.Advice{Cause: "no agent prepares a device, because " + cause, Fix: fix}
+	if crds, _ := crdschema.Read(ctx, s.read.Kube.Discovery().RESTClient()); crds.Cause != "" {
+		s.outage = advice.Advice{Cause: "no agent prepares a device, because " + crds.Cause, Fix: crdschema.Repair}
 	}
 	s.outage = cmp.Or(s.read.Removal(ctx), s.outage)
 	for name, n := range s.assumed {

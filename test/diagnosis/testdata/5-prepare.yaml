@@ -184,7 +184,7 @@
 - name: the MTU is too large
   <<: *limit
   patch: {network: {spec: {mtu: 9000}}}
-  kind: Mistake # The agent calls the claim invalid. The status of the cluster has an error for the network.
+  kind: Fault
   cause: 9000 is more than the MTU
   fix: lower it
   repair: ["patch ndnet $ID {spec: {mtu: 1500}}"]

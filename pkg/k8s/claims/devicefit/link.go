@@ -111,9 +111,13 @@ func checkParent(c *config, d *Device) *Refusal {
 		return &Refusal{Err: problem.Errorf("mtu: %s", cause).Fix("lower it"),
 			Cause: cause, Fix: "lower the network's MTU"}
 	case d.MaxMTU != 0 && c.MTU() > d.MaxMTU && !(c.VLAN() != 0 && d.VLANsHaveOwnMTU):
+		err := problem.Errorf("mtu: %d is more than the MTU of the %s parent %s, which is %d",
+			c.MTU(), d.Kind.Name, d.NIC, d.MaxMTU).Fix("lower it, or ask an administrator to raise the parent's")
+		if c.PodMTU == 0 { // The MTU is the network's.
+			err = Misconfiguration(err)
+		}
 		return &Refusal{
-			Err: problem.Errorf("mtu: %d is more than the MTU of the %s parent %s, which is %d",
-				c.MTU(), d.Kind.Name, d.NIC, d.MaxMTU).Fix("lower it, or ask an administrator to raise the parent's"),
+			Err: err,
 			Cause: fmt.Sprintf("%s has the MTU %d", d.NIC, d.MaxMTU),
 			Fix:   "raise it on the node, or lower the network's MTU",
 		}

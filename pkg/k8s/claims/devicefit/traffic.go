@@ -42,14 +42,17 @@ func checkAddressing(c *config, d *Device) *Refusal {
 
 func checkNodePath(c *config, d *Device) *Refusal {
 	var cause, fix string
+	mark := problem.Refusal
 	switch {
 	case c.Joined == nil || !c.Joined.ReachableFromNode || d.Kind == nil:
 		return nil
 	case !d.Kind.IsSubinterface:
 		cause, fix = "is only for macvlan and ipvlan", "use such a device"
+		mark = Misconfiguration
 	case d.Mode != "" && d.Mode != "bridge" && d.Mode != "L2":
 		cause = fmt.Sprintf("does not work in %s mode %s", d.Kind.Name, d.Mode)
 		fix = "use the mode bridge for macvlan and L2 for ipvlan"
+		mark = Misconfiguration
 	case c.Bond != nil:
 		cause, fix = "does not work for a bond", "use one device"
 	case c.Guest != claimconfig.NoGuest:
@@ -61,7 +64,7 @@ func checkNodePath(c *config, d *Device) *Refusal {
 	}
 	fix += ", or remove the network's spec.reachableFromNode"
 	return &Refusal{
-		Err: problem.Refusal(problem.Errorf("network %s has reachableFromNode, which %s", c.Network, cause).
+		Err: mark(problem.Errorf("network %s has reachableFromNode, which %s", c.Network, cause).
 			Fix("%s", fix)),
 		Cause: "reachableFromNode " + cause, Fix: fix,
 	}
