@@ -16,6 +16,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
@@ -69,6 +70,7 @@ func TestPoolsOnNodeNIC(t *testing.T) {
 				return
 			}
 			require.ErrorContains(t, err, c.refusal)
+			require.True(t, devicefit.IsMisconfiguration(err))
 			require.Empty(t, s.Devices)
 			require.Regexp(t, "^nic0 carries a default route of the node.*"+c.refusal, s.Problems[0].Message)
 

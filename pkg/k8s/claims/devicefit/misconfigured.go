@@ -9,13 +9,13 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// ReasonMisconfigured is the reason of a [Misconfiguration].
-const ReasonMisconfigured problem.Reason = "Misconfigured"
+// Misconfigured is the reason of a [Misconfiguration].
+const Misconfigured problem.Reason = "Misconfigured"
 
 type misconfiguration struct{ error }
 
 func (m misconfiguration) Unwrap() error        { return m.error }
-func (misconfiguration) Reason() problem.Reason { return ReasonMisconfigured }
+func (misconfiguration) Reason() problem.Reason { return Misconfigured }
 
 // Misconfiguration marks the error of a network or a pool that does not suit a device. Only an administrator can
 // correct that, so it is no tenant's mistake. Any tenant can bring it about with a pod, so it must raise no alert.
