@@ -77,7 +77,7 @@ func walkFiles(t *testing.T, dirs []string, visit func(path string)) {
 }
 
 var (
-	flagDefiner = regexp.MustCompile(`^(Bool|String|StringSlice|Int|Int32|Int64|Uint|Uint16|Uint64|Duration|Float32|Float64)(Var)?P?$`)
+	flagDefiner = regexp.MustCompile(`^(Bool|String|StringArray|StringSlice|Int|Int32|Int64|Uint|Uint16|Uint64|Duration|Float32|Float64)(Var)?P?$`)
 	metricName  = regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`)
 	metricHelp  = regexp.MustCompile(`^[A-Z0-9]\S* `)
 	reasonValue = regexp.MustCompile(`^[A-Za-z]+$`)
