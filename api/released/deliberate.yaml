@@ -750,3 +750,10 @@
   field: spec.bandwidth.ingress
   what: the maximum length was none and is 64
   reason: A longer rate took long to parse, and its refusal repeated it. Write the rate without needless zeros.
+- from: v0.13.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.addressReuse.retain
+  what: >-
+    the validation rule "!self.matches('^([0-9]+([.][0-9]+)?(h|m|s|ms))+$') || duration(self) >= duration('1s') && duration(self) <= duration('8760h')" is new or changed
+  reason: A value with more than six digits escaped the limits, and never took effect. Write one from 1s to 8760h.
