@@ -225,8 +225,9 @@ func (e fixedSite) deploy() {
 
 func (e fixedSite) addNetworkToOneNode() {
 	e.Log(e.mustShell("kubectl ndev create fast --macvlan ens1f0 --selector kubernetes.io/hostname=node2"))
-	require.NotContains(e, e.mustShell("kubectl get ndnc node1 -o yaml"), lab.Uplink)
-	require.Contains(e, e.mustShell("kubectl get ndnc node2 -o yaml"), lab.Uplink)
+	const withoutOwnLinks = " -o json | jq 'del(.status.interfaces)'"
+	require.NotContains(e, e.mustShell("kubectl get ndnc node1"+withoutOwnLinks), lab.Uplink)
+	require.Contains(e, e.mustShell("kubectl get ndnc node2"+withoutOwnLinks), lab.Uplink)
 	e.mustShell("kubectl ndev delete fast")
 	e.requireReachableOn("node2")
 }
