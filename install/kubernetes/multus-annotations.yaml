@@ -25,6 +25,9 @@ webhooks:
           object.metadata.?annotations[?key].orValue('').trim() != '') ||
       object.spec.?resourceClaims.orValue([]).exists(entry, entry.name.matches('^multus-net[0-9]+$') &&
         entry.?resourceClaimTemplateName.orValue('').matches('^multus-[0-9a-f]{16}$'))
+  # A static pod cannot have claims, and its mirror pod would be refused for them.
+  - name: is-no-mirror-pod
+    expression: "!('kubernetes.io/config.mirror' in object.metadata.?annotations.orValue({}))"
   # Sidecars that other webhooks add must list the claims too.
   reinvocationPolicy: IfNeeded
   rules:
@@ -49,6 +52,9 @@ webhooks:
           object.metadata.?annotations[?key].orValue('').trim() != '') ||
       object.spec.?resourceClaims.orValue([]).exists(entry, entry.name.matches('^multus-net[0-9]+$') &&
         entry.?resourceClaimTemplateName.orValue('').matches('^multus-[0-9a-f]{16}$'))
+  # A static pod cannot have claims, and its mirror pod would be refused for them.
+  - name: is-no-mirror-pod
+    expression: "!('kubernetes.io/config.mirror' in object.metadata.?annotations.orValue({}))"
   reinvocationPolicy: IfNeeded
   rules:
   - apiGroups: [""]

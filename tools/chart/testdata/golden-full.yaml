@@ -194,6 +194,118 @@ data:
      },
      "panels": [
       {
+       "id": 25,
+       "type": "stat",
+       "title": "Networks that are down",
+       "description": "A network has its UID as its name, unless the Helm value namesInMetrics is set",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 0,
+        "y": 0
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "min": 0,
+         "thresholds": {
+          "mode": "absolute",
+          "steps": [
+           {
+            "color": "green",
+            "value": null
+           },
+           {
+            "color": "red",
+            "value": 1
+           }
+          ]
+         }
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "sum(max by (network) (cilium_networkdriver_operator_network_down)) or vector(0)",
+         "legendFormat": "total",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "instant": true
+        },
+        {
+         "refId": "B",
+         "expr": "max by (network) (cilium_networkdriver_operator_network_down) == 1",
+         "legendFormat": "{{network}}",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "instant": true
+        }
+       ],
+       "options": {
+        "textMode": "value_and_name"
+       }
+      },
+      {
+       "id": 26,
+       "type": "stat",
+       "title": "Unhealthy pods",
+       "description": "Running pods with an unhealthy device or a silent gateway, by cause",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 12,
+        "y": 0
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "min": 0,
+         "thresholds": {
+          "mode": "absolute",
+          "steps": [
+           {
+            "color": "green",
+            "value": null
+           },
+           {
+            "color": "red",
+            "value": 1
+           }
+          ]
+         }
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "sum by (cause) (cilium_networkdriver_unhealthy_pods{node=~\"$node\"})",
+         "legendFormat": "{{cause}}",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "instant": true
+        }
+       ],
+       "options": {
+        "textMode": "value_and_name"
+       }
+      },
+      {
        "id": 1,
        "type": "stat",
        "title": "Ready nodes",
@@ -206,7 +318,7 @@ data:
         "h": 8,
         "w": 4,
         "x": 0,
-        "y": 0
+        "y": 8
        },
        "fieldConfig": {
         "defaults": {
@@ -249,7 +361,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 4,
-        "y": 0
+        "y": 8
        },
        "fieldConfig": {
         "defaults": {
@@ -283,7 +395,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 12,
-        "y": 0
+        "y": 8
        },
        "fieldConfig": {
         "defaults": {
@@ -317,7 +429,7 @@ data:
         "h": 8,
         "w": 4,
         "x": 20,
-        "y": 0
+        "y": 8
        },
        "fieldConfig": {
         "defaults": {
@@ -348,6 +460,74 @@ data:
        ]
       },
       {
+       "id": 27,
+       "type": "timeseries",
+       "title": "Nodes that serve each network",
+       "description": "A network has its UID as its name, unless the Helm value namesInMetrics is set",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 0,
+        "y": 16
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (network) (cilium_networkdriver_operator_network_serving_nodes)",
+         "legendFormat": "{{network}}",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         }
+        }
+       ]
+      },
+      {
+       "id": 28,
+       "type": "timeseries",
+       "title": "Unhealthy pods by cause",
+       "description": "",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 12,
+        "y": 16
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "sum by (cause, tenant_can_cause) (cilium_networkdriver_unhealthy_pods{node=~\"$node\"})",
+         "legendFormat": "{{cause}}, a tenant can cause it: {{tenant_can_cause}}",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         }
+        }
+       ]
+      },
+      {
        "id": 5,
        "type": "timeseries",
        "title": "Devices by pool",
@@ -360,7 +540,7 @@ data:
         "h": 8,
         "w": 12,
         "x": 0,
-        "y": 8
+        "y": 24
        },
        "fieldConfig": {
         "defaults": {
@@ -394,7 +574,7 @@ data:
         "h": 8,
         "w": 12,
         "x": 12,
-        "y": 8
+        "y": 24
        },
        "fieldConfig": {
         "defaults": {
@@ -416,10 +596,10 @@ data:
        ]
       },
       {
-       "id": 7,
+       "id": 24,
        "type": "timeseries",
-       "title": "Received",
-       "description": "The 20 devices that receive the most traffic. Needs the Helm value namesInMetrics.",
+       "title": "Total traffic",
+       "description": "Bytes on the interfaces that the driver has given to pods.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -428,7 +608,7 @@ data:
         "h": 8,
         "w": 12,
         "x": 0,
-        "y": 16
+        "y": 32
        },
        "fieldConfig": {
         "defaults": {
@@ -440,8 +620,8 @@ data:
        "targets": [
         {
          "refId": "A",
-         "expr": "topk(20, sum by (namespace, pod, device) (rate(cilium_networkdriver_device_receive_bytes_total{node=~\"$node\",namespace=~\"$namespace\"}[$__rate_interval])))",
-         "legendFormat": "{{namespace}}/{{pod}} {{device}}",
+         "expr": "sum by (direction) (rate(cilium_networkdriver_traffic_bytes_total{node=~\"$node\"}[$__rate_interval]))",
+         "legendFormat": "{{direction}}",
          "datasource": {
           "type": "prometheus",
           "uid": "${datasource}"
@@ -450,10 +630,10 @@ data:
        ]
       },
       {
-       "id": 8,
+       "id": 23,
        "type": "timeseries",
-       "title": "Sent",
-       "description": "The 20 devices that send the most traffic. Needs the Helm value namesInMetrics.",
+       "title": "Dropped packets by cause",
+       "description": "Packets that the driver's rules drop in pods. kubectl ndev pod and kubectl ndev observe show whose they are.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -462,41 +642,7 @@ data:
         "h": 8,
         "w": 12,
         "x": 12,
-        "y": 16
-       },
-       "fieldConfig": {
-        "defaults": {
-         "unit": "Bps",
-         "min": 0
-        },
-        "overrides": []
-       },
-       "targets": [
-        {
-         "refId": "A",
-         "expr": "topk(20, sum by (namespace, pod, device) (rate(cilium_networkdriver_device_transmit_bytes_total{node=~\"$node\",namespace=~\"$namespace\"}[$__rate_interval])))",
-         "legendFormat": "{{namespace}}/{{pod}} {{device}}",
-         "datasource": {
-          "type": "prometheus",
-          "uid": "${datasource}"
-         }
-        }
-       ]
-      },
-      {
-       "id": 9,
-       "type": "timeseries",
-       "title": "Packets",
-       "description": "By network. Needs the Helm value namesInMetrics.",
-       "datasource": {
-        "type": "prometheus",
-        "uid": "${datasource}"
-       },
-       "gridPos": {
-        "h": 8,
-        "w": 12,
-        "x": 0,
-        "y": 24
+        "y": 32
        },
        "fieldConfig": {
         "defaults": {
@@ -508,60 +654,8 @@ data:
        "targets": [
         {
          "refId": "A",
-         "expr": "sum by (network) (rate(cilium_networkdriver_device_receive_packets_total{node=~\"$node\",namespace=~\"$namespace\"}[$__rate_interval]))",
-         "legendFormat": "{{network}} received",
-         "datasource": {
-          "type": "prometheus",
-          "uid": "${datasource}"
-         }
-        },
-        {
-         "refId": "B",
-         "expr": "sum by (network) (rate(cilium_networkdriver_device_transmit_packets_total{node=~\"$node\",namespace=~\"$namespace\"}[$__rate_interval]))",
-         "legendFormat": "{{network}} sent",
-         "datasource": {
-          "type": "prometheus",
-          "uid": "${datasource}"
-         }
-        }
-       ]
-      },
-      {
-       "id": 10,
-       "type": "timeseries",
-       "title": "Dropped",
-       "description": "Needs the Helm value namesInMetrics.",
-       "datasource": {
-        "type": "prometheus",
-        "uid": "${datasource}"
-       },
-       "gridPos": {
-        "h": 8,
-        "w": 12,
-        "x": 12,
-        "y": 24
-       },
-       "fieldConfig": {
-        "defaults": {
-         "unit": "pps",
-         "min": 0
-        },
-        "overrides": []
-       },
-       "targets": [
-        {
-         "refId": "A",
-         "expr": "sum by (namespace, pod, device) (rate(cilium_networkdriver_device_receive_dropped_total{node=~\"$node\",namespace=~\"$namespace\"}[$__rate_interval])) > 0",
-         "legendFormat": "{{namespace}}/{{pod}} {{device}} received",
-         "datasource": {
-          "type": "prometheus",
-          "uid": "${datasource}"
-         }
-        },
-        {
-         "refId": "B",
-         "expr": "sum by (namespace, pod, device) (rate(cilium_networkdriver_device_transmit_dropped_total{node=~\"$node\",namespace=~\"$namespace\"}[$__rate_interval])) > 0",
-         "legendFormat": "{{namespace}}/{{pod}} {{device}} sent",
+         "expr": "sum by (cause) (rate(cilium_networkdriver_dropped_packets_total{node=~\"$node\"}[$__rate_interval]))",
+         "legendFormat": "{{cause}}",
          "datasource": {
           "type": "prometheus",
           "uid": "${datasource}"
@@ -582,7 +676,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 0,
-        "y": 32
+        "y": 40
        },
        "fieldConfig": {
         "defaults": {
@@ -625,7 +719,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 8,
-        "y": 32
+        "y": 40
        },
        "fieldConfig": {
         "defaults": {
@@ -668,7 +762,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 16,
-        "y": 32
+        "y": 40
        },
        "fieldConfig": {
         "defaults": {
@@ -711,7 +805,7 @@ data:
         "h": 8,
         "w": 12,
         "x": 0,
-        "y": 40
+        "y": 48
        },
        "fieldConfig": {
         "defaults": {
@@ -754,7 +848,7 @@ data:
         "h": 8,
         "w": 12,
         "x": 12,
-        "y": 40
+        "y": 48
        },
        "fieldConfig": {
         "defaults": {
@@ -788,7 +882,7 @@ data:
         "h": 8,
         "w": 12,
         "x": 0,
-        "y": 48
+        "y": 56
        },
        "fieldConfig": {
         "defaults": {
@@ -822,7 +916,7 @@ data:
         "h": 8,
         "w": 12,
         "x": 12,
-        "y": 48
+        "y": 56
        },
        "fieldConfig": {
         "defaults": {
@@ -844,240 +938,354 @@ data:
        ]
       },
       {
-       "id": 18,
-       "type": "timeseries",
-       "title": "RDMA received by pod",
-       "description": "port_rcv_data counts four-byte words. On a shared NIC, the values cover the whole port. Needs the Helm value namesInMetrics.",
-       "datasource": {
-        "type": "prometheus",
-        "uid": "${datasource}"
-       },
+       "id": 29,
+       "type": "row",
+       "title": "Traffic of each pod (needs the Helm value namesInMetrics)",
+       "collapsed": true,
        "gridPos": {
-        "h": 8,
-        "w": 12,
-        "x": 0,
-        "y": 56
-       },
-       "fieldConfig": {
-        "defaults": {
-         "unit": "Bps",
-         "min": 0
-        },
-        "overrides": []
-       },
-       "targets": [
-        {
-         "refId": "A",
-         "expr": "topk(20, max by (namespace, pod, device) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"rx_bytes|rcvd_bytes\"}[$__rate_interval])) or 4 * max by (namespace, pod, device) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"port_rcv_data\"}[$__rate_interval])))",
-         "legendFormat": "{{namespace}}/{{pod}} {{device}}",
-         "datasource": {
-          "type": "prometheus",
-          "uid": "${datasource}"
-         }
-        }
-       ]
-      },
-      {
-       "id": 19,
-       "type": "timeseries",
-       "title": "RDMA sent by pod",
-       "description": "port_xmit_data counts four-byte words. On a shared NIC, the values cover the whole port. Needs the Helm value namesInMetrics.",
-       "datasource": {
-        "type": "prometheus",
-        "uid": "${datasource}"
-       },
-       "gridPos": {
-        "h": 8,
-        "w": 12,
-        "x": 12,
-        "y": 56
-       },
-       "fieldConfig": {
-        "defaults": {
-         "unit": "Bps",
-         "min": 0
-        },
-        "overrides": []
-       },
-       "targets": [
-        {
-         "refId": "A",
-         "expr": "topk(20, max by (namespace, pod, device) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"tx_bytes|sent_bytes\"}[$__rate_interval])) or 4 * max by (namespace, pod, device) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"port_xmit_data\"}[$__rate_interval])))",
-         "legendFormat": "{{namespace}}/{{pod}} {{device}}",
-         "datasource": {
-          "type": "prometheus",
-          "uid": "${datasource}"
-         }
-        }
-       ]
-      },
-      {
-       "id": 20,
-       "type": "timeseries",
-       "title": "RDMA congestion by pod",
-       "description": "ECN marks, congestion notifications, and ticks without credits to send. Needs the Helm value namesInMetrics.",
-       "datasource": {
-        "type": "prometheus",
-        "uid": "${datasource}"
-       },
-       "gridPos": {
-        "h": 8,
-        "w": 12,
-        "x": 0,
-        "y": 64
-       },
-       "fieldConfig": {
-        "defaults": {
-         "unit": "cps",
-         "min": 0
-        },
-        "overrides": []
-       },
-       "targets": [
-        {
-         "refId": "A",
-         "expr": "topk(20, sum by (namespace, pod, device, counter) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"(?i).*(cnp|ecn).*|port_xmit_wait\"}[$__rate_interval])) > 0)",
-         "legendFormat": "{{namespace}}/{{pod}} {{device}} {{counter}}",
-         "datasource": {
-          "type": "prometheus",
-          "uid": "${datasource}"
-         }
-        }
-       ]
-      },
-      {
-       "id": 21,
-       "type": "timeseries",
-       "title": "RDMA errors by pod",
-       "description": "Errors, drops and retransmissions, under the names of the kernel driver. Needs the Helm value namesInMetrics.",
-       "datasource": {
-        "type": "prometheus",
-        "uid": "${datasource}"
-       },
-       "gridPos": {
-        "h": 8,
-        "w": 12,
-        "x": 12,
-        "y": 64
-       },
-       "fieldConfig": {
-        "defaults": {
-         "unit": "cps",
-         "min": 0
-        },
-        "overrides": []
-       },
-       "targets": [
-        {
-         "refId": "A",
-         "expr": "topk(20, sum by (namespace, pod, device, counter) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"(?i).*(err|discard|drop|retrans|exceeded|out_of_|duplicate).*\"}[$__rate_interval])) > 0)",
-         "legendFormat": "{{namespace}}/{{pod}} {{device}} {{counter}}",
-         "datasource": {
-          "type": "prometheus",
-          "uid": "${datasource}"
-         }
-        }
-       ]
-      },
-      {
-       "id": 22,
-       "type": "timeseries",
-       "title": "Packets dropped by network policy",
-       "description": "The 20 pods and directions with the most drops. Needs the Helm value namesInMetrics.",
-       "datasource": {
-        "type": "prometheus",
-        "uid": "${datasource}"
-       },
-       "gridPos": {
-        "h": 8,
+        "h": 1,
         "w": 24,
         "x": 0,
-        "y": 72
+        "y": 64
        },
-       "fieldConfig": {
-        "defaults": {
-         "unit": "pps",
-         "min": 0
-        },
-        "overrides": []
-       },
-       "targets": [
+       "panels": [
         {
-         "refId": "A",
-         "expr": "topk(20, sum by (namespace, pod, direction) (rate(cilium_networkdriver_policy_dropped_packets_total{node=~\"$node\"}[$__rate_interval])))",
-         "legendFormat": "{{namespace}}/{{pod}} {{direction}}",
+         "id": 7,
+         "type": "timeseries",
+         "title": "Received",
+         "description": "The 20 devices that receive the most traffic. Needs the Helm value namesInMetrics.",
          "datasource": {
           "type": "prometheus",
           "uid": "${datasource}"
-         }
+         },
+         "gridPos": {
+          "h": 8,
+          "w": 12,
+          "x": 0,
+          "y": 65
+         },
+         "fieldConfig": {
+          "defaults": {
+           "unit": "Bps",
+           "min": 0
+          },
+          "overrides": []
+         },
+         "targets": [
+          {
+           "refId": "A",
+           "expr": "topk(20, sum by (namespace, pod, device) (rate(cilium_networkdriver_device_receive_bytes_total{node=~\"$node\",namespace=~\"$namespace\"}[$__rate_interval])))",
+           "legendFormat": "{{namespace}}/{{pod}} {{device}}",
+           "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+           }
+          }
+         ]
+        },
+        {
+         "id": 8,
+         "type": "timeseries",
+         "title": "Sent",
+         "description": "The 20 devices that send the most traffic. Needs the Helm value namesInMetrics.",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "gridPos": {
+          "h": 8,
+          "w": 12,
+          "x": 12,
+          "y": 65
+         },
+         "fieldConfig": {
+          "defaults": {
+           "unit": "Bps",
+           "min": 0
+          },
+          "overrides": []
+         },
+         "targets": [
+          {
+           "refId": "A",
+           "expr": "topk(20, sum by (namespace, pod, device) (rate(cilium_networkdriver_device_transmit_bytes_total{node=~\"$node\",namespace=~\"$namespace\"}[$__rate_interval])))",
+           "legendFormat": "{{namespace}}/{{pod}} {{device}}",
+           "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+           }
+          }
+         ]
+        },
+        {
+         "id": 9,
+         "type": "timeseries",
+         "title": "Packets",
+         "description": "By network. Needs the Helm value namesInMetrics.",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "gridPos": {
+          "h": 8,
+          "w": 12,
+          "x": 0,
+          "y": 73
+         },
+         "fieldConfig": {
+          "defaults": {
+           "unit": "pps",
+           "min": 0
+          },
+          "overrides": []
+         },
+         "targets": [
+          {
+           "refId": "A",
+           "expr": "sum by (network) (rate(cilium_networkdriver_device_receive_packets_total{node=~\"$node\",namespace=~\"$namespace\"}[$__rate_interval]))",
+           "legendFormat": "{{network}} received",
+           "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+           }
+          },
+          {
+           "refId": "B",
+           "expr": "sum by (network) (rate(cilium_networkdriver_device_transmit_packets_total{node=~\"$node\",namespace=~\"$namespace\"}[$__rate_interval]))",
+           "legendFormat": "{{network}} sent",
+           "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+           }
+          }
+         ]
+        },
+        {
+         "id": 10,
+         "type": "timeseries",
+         "title": "Dropped",
+         "description": "Needs the Helm value namesInMetrics.",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "gridPos": {
+          "h": 8,
+          "w": 12,
+          "x": 12,
+          "y": 73
+         },
+         "fieldConfig": {
+          "defaults": {
+           "unit": "pps",
+           "min": 0
+          },
+          "overrides": []
+         },
+         "targets": [
+          {
+           "refId": "A",
+           "expr": "sum by (namespace, pod, device) (rate(cilium_networkdriver_device_receive_dropped_total{node=~\"$node\",namespace=~\"$namespace\"}[$__rate_interval])) > 0",
+           "legendFormat": "{{namespace}}/{{pod}} {{device}} received",
+           "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+           }
+          },
+          {
+           "refId": "B",
+           "expr": "sum by (namespace, pod, device) (rate(cilium_networkdriver_device_transmit_dropped_total{node=~\"$node\",namespace=~\"$namespace\"}[$__rate_interval])) > 0",
+           "legendFormat": "{{namespace}}/{{pod}} {{device}} sent",
+           "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+           }
+          }
+         ]
+        },
+        {
+         "id": 22,
+         "type": "timeseries",
+         "title": "Packets dropped by network policy",
+         "description": "The 20 pods and directions with the most drops. Needs the Helm value namesInMetrics.",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "gridPos": {
+          "h": 8,
+          "w": 24,
+          "x": 0,
+          "y": 81
+         },
+         "fieldConfig": {
+          "defaults": {
+           "unit": "pps",
+           "min": 0
+          },
+          "overrides": []
+         },
+         "targets": [
+          {
+           "refId": "A",
+           "expr": "topk(20, sum by (namespace, pod, direction) (rate(cilium_networkdriver_policy_dropped_packets_total{node=~\"$node\"}[$__rate_interval])))",
+           "legendFormat": "{{namespace}}/{{pod}} {{direction}}",
+           "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+           }
+          }
+         ]
         }
        ]
       },
       {
-       "id": 23,
-       "type": "timeseries",
-       "title": "Dropped packets by cause",
-       "description": "Packets that the driver's rules drop in pods. kubectl ndev pod and kubectl ndev observe show whose they are.",
-       "datasource": {
-        "type": "prometheus",
-        "uid": "${datasource}"
-       },
+       "id": 30,
+       "type": "row",
+       "title": "RDMA (needs RDMA devices and the Helm value namesInMetrics)",
+       "collapsed": true,
        "gridPos": {
-        "h": 8,
-        "w": 12,
+        "h": 1,
+        "w": 24,
         "x": 0,
-        "y": 80
+        "y": 65
        },
-       "fieldConfig": {
-        "defaults": {
-         "unit": "pps",
-         "min": 0
-        },
-        "overrides": []
-       },
-       "targets": [
+       "panels": [
         {
-         "refId": "A",
-         "expr": "sum by (cause) (rate(cilium_networkdriver_dropped_packets_total{node=~\"$node\"}[$__rate_interval]))",
-         "legendFormat": "{{cause}}",
+         "id": 18,
+         "type": "timeseries",
+         "title": "RDMA received by pod",
+         "description": "port_rcv_data counts four-byte words. On a shared NIC, the values cover the whole port. Needs the Helm value namesInMetrics.",
          "datasource": {
           "type": "prometheus",
           "uid": "${datasource}"
-         }
-        }
-       ]
-      },
-      {
-       "id": 24,
-       "type": "timeseries",
-       "title": "Total traffic",
-       "description": "Bytes on the interfaces that the driver has given to pods.",
-       "datasource": {
-        "type": "prometheus",
-        "uid": "${datasource}"
-       },
-       "gridPos": {
-        "h": 8,
-        "w": 12,
-        "x": 12,
-        "y": 80
-       },
-       "fieldConfig": {
-        "defaults": {
-         "unit": "Bps",
-         "min": 0
+         },
+         "gridPos": {
+          "h": 8,
+          "w": 12,
+          "x": 0,
+          "y": 66
+         },
+         "fieldConfig": {
+          "defaults": {
+           "unit": "Bps",
+           "min": 0
+          },
+          "overrides": []
+         },
+         "targets": [
+          {
+           "refId": "A",
+           "expr": "topk(20, max by (namespace, pod, device) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"rx_bytes|rcvd_bytes\"}[$__rate_interval])) or 4 * max by (namespace, pod, device) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"port_rcv_data\"}[$__rate_interval])))",
+           "legendFormat": "{{namespace}}/{{pod}} {{device}}",
+           "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+           }
+          }
+         ]
         },
-        "overrides": []
-       },
-       "targets": [
         {
-         "refId": "A",
-         "expr": "sum by (direction) (rate(cilium_networkdriver_traffic_bytes_total{node=~\"$node\"}[$__rate_interval]))",
-         "legendFormat": "{{direction}}",
+         "id": 19,
+         "type": "timeseries",
+         "title": "RDMA sent by pod",
+         "description": "port_xmit_data counts four-byte words. On a shared NIC, the values cover the whole port. Needs the Helm value namesInMetrics.",
          "datasource": {
           "type": "prometheus",
           "uid": "${datasource}"
-         }
+         },
+         "gridPos": {
+          "h": 8,
+          "w": 12,
+          "x": 12,
+          "y": 66
+         },
+         "fieldConfig": {
+          "defaults": {
+           "unit": "Bps",
+           "min": 0
+          },
+          "overrides": []
+         },
+         "targets": [
+          {
+           "refId": "A",
+           "expr": "topk(20, max by (namespace, pod, device) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"tx_bytes|sent_bytes\"}[$__rate_interval])) or 4 * max by (namespace, pod, device) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"port_xmit_data\"}[$__rate_interval])))",
+           "legendFormat": "{{namespace}}/{{pod}} {{device}}",
+           "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+           }
+          }
+         ]
+        },
+        {
+         "id": 20,
+         "type": "timeseries",
+         "title": "RDMA congestion by pod",
+         "description": "ECN marks, congestion notifications, and ticks without credits to send. Needs the Helm value namesInMetrics.",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "gridPos": {
+          "h": 8,
+          "w": 12,
+          "x": 0,
+          "y": 74
+         },
+         "fieldConfig": {
+          "defaults": {
+           "unit": "cps",
+           "min": 0
+          },
+          "overrides": []
+         },
+         "targets": [
+          {
+           "refId": "A",
+           "expr": "topk(20, sum by (namespace, pod, device, counter) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"(?i).*(cnp|ecn).*|port_xmit_wait\"}[$__rate_interval])) > 0)",
+           "legendFormat": "{{namespace}}/{{pod}} {{device}} {{counter}}",
+           "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+           }
+          }
+         ]
+        },
+        {
+         "id": 21,
+         "type": "timeseries",
+         "title": "RDMA errors by pod",
+         "description": "Errors, drops and retransmissions, under the names of the kernel driver. Needs the Helm value namesInMetrics.",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "gridPos": {
+          "h": 8,
+          "w": 12,
+          "x": 12,
+          "y": 74
+         },
+         "fieldConfig": {
+          "defaults": {
+           "unit": "cps",
+           "min": 0
+          },
+          "overrides": []
+         },
+         "targets": [
+          {
+           "refId": "A",
+           "expr": "topk(20, sum by (namespace, pod, device, counter) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"(?i).*(err|discard|drop|retrans|exceeded|out_of_|duplicate).*\"}[$__rate_interval])) > 0)",
+           "legendFormat": "{{namespace}}/{{pod}} {{device}} {{counter}}",
+           "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+           }
+          }
+         ]
         }
        ]
       }
@@ -2539,6 +2747,36 @@ spec:
       for: 5m
       labels:
         severity: critical
+    - alert: NetworkDriverPodsCutOff
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverpodscutoff
+        summary: '{{ $value }} running pods lose traffic on a second network: {{ $labels.cause
+          }}.'
+      expr: sum by (cause) (cilium_networkdriver_unhealthy_pods{tenant_can_cause="false",
+        cause=~"GatewaySilent|LinkMissing|DriverGone|PFDown|NoCarrier|LeaseLost|VLANFiltered|BridgeFiltered|WrongParent|MTUTooSmall"})
+        > 0
+      for: 5m
+      labels:
+        severity: critical
+    - alert: NetworkDriverPodsUnhealthy
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverpodsunhealthy
+        summary: '{{ $value }} running pods report {{ $labels.cause }}, which their tenants
+          may have caused.'
+      expr: sum by (cause) (cilium_networkdriver_unhealthy_pods{tenant_can_cause="true"})
+        > 0
+      for: 5m
+      labels:
+        severity: warning
+    - alert: NetworkDriverJournalUnwritable
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverjournalunwritable
+        summary: The agent on {{ $labels.node }} cannot write its journal; pods with claims
+          do not start there.
+      expr: cilium_networkdriver_journal_unwritable == 1
+      for: 5m
+      labels:
+        severity: critical
     - alert: NetworkDriverDeviceFailed
       annotations:
         runbook: Documentation/troubleshoot.md#networkdriverdevicefailed
@@ -2619,6 +2857,16 @@ spec:
         runbook: Documentation/troubleshoot.md#networkdriverpreparefails
         summary: Claims on {{ $labels.node }} repeatedly fail to be prepared.
       expr: sum by (node) (increase(cilium_networkdriver_claim_operations_total{operation="prepare",result="error"}[15m]))
+        > 3
+      for: 15m
+      labels:
+        severity: warning
+    - alert: NetworkDriverPodsWaitForAddresses
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverpodswaitforaddresses
+        summary: Pods keep waiting for an address, because their network is full or the
+          address is taken.
+      expr: sum(increase(cilium_networkdriver_claim_operations_total{operation="prepare",result="waiting"}[15m]))
         > 3
       for: 15m
       labels:

@@ -52,14 +52,14 @@ func (c cluster) testOutdatedCRDs(t *testing.T) {
 	t.Log("The controllers' writes omit a newer field that the API server does not know.")
 	write := func(writer client.Client) error {
 		config := &unstructured.Unstructured{Object: map[string]any{
-			"spec": map[string]any{}, "status": map[string]any{"routing": map[string]any{}},
+			"spec": map[string]any{}, "status": map[string]any{"moreInterfaces": true},
 		}}
 		config.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NodeConfigKind))
 		config.SetName("outdated")
 		return writer.Create(ctx, config, client.DryRunAll, client.FieldValidation(metav1.FieldValidationStrict))
 	}
 	apitest.Eventually(t, func(collect *assert.CollectT) {
-		require.ErrorContains(collect, write(c.Client), `unknown field "status.routing"`, "the control")
+		require.ErrorContains(collect, write(c.Client), `unknown field "status.moreInterfaces"`, "the control")
 	})
 	require.NoError(t, write(<-clients))
 }
