@@ -117,7 +117,7 @@ func checkParent(c *config, d *Device) *Refusal {
 			err = Misconfiguration(err)
 		}
 		return &Refusal{
-			Err: err,
+			Err:   err,
 			Cause: fmt.Sprintf("%s has the MTU %d", d.NIC, d.MaxMTU),
 			Fix:   "raise it on the node, or lower the network's MTU",
 		}
