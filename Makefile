@@ -296,7 +296,7 @@ docs: ## Build the manual into a site in _out/docs. Needs npm. Links out of it g
 .PHONY: test-compat
 test-compat: ## Check that the commands, manifests, Helm values, metrics, CRDs and stored formats of the releases still work.
 	$(GOTEST) ./test/compat/...
-	$(GOTEST) -run '^TestCompat' ./pkg/hostdevice ./pkg/networkdriver/rdmafiles ./pkg/nic/linkconfig ./pkg/ndev/provision ./pkg/ndev
+	$(GOTEST) -run '^TestCompat' ./pkg/hostdevice ./pkg/networkdriver/pod/rdmafiles ./pkg/nic/linkconfig ./pkg/ndev/provision ./pkg/ndev
 	cd tools && $(GOTEST) -count=1 $(COMPAT_TOOLS)
 
 # Many packages wait more than they compute, so more of them run at a time than there are CPUs.

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cilium/networkdriver/pkg/checkreport"
-	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/debug"
 )
 
 func checkCommand(program func() debug.Client, output *format) *cobra.Command {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/debugapi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/debug"
 )
 
 // checker is an agent with prepared answers.

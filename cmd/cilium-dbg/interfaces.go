@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/debug"
 )
 
 func interfacesCommand(program func() debug.Client, output *format) *cobra.Command {

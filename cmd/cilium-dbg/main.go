@@ -26,7 +26,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/k8s/client/hostapi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/debug"
 	"github.com/cilium/networkdriver/pkg/version"
 )
 

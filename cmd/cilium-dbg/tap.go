@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
-	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/debug"
 	"github.com/cilium/networkdriver/pkg/strictjson"
 	"github.com/cilium/networkdriver/pkg/traffic"
 )

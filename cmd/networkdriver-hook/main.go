@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/gatehook"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/gatehook"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 

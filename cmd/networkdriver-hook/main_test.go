@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/gatehook"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/gatehook"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/health"
-	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/debug"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodecheck"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
 

@@ -17,9 +17,9 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
-	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/claimtest/fakenode"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	drivertypes "github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"

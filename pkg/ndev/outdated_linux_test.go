@@ -27,7 +27,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 

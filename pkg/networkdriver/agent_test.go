@@ -12,11 +12,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/health"
-	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/controller"
-	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/allocation"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/controller"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 )
 

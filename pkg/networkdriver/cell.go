@@ -21,15 +21,15 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/netdev"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
-	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/subinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/subinterface/ciliumvlan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dummy"
-	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
-	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
 	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
-	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface"
-	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/ciliumvlan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/nic/vfio"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/checkreport"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestatus"
 )
 
 // The checks work before and after the node has a config.

@@ -21,7 +21,7 @@ import (
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/crdschema/crdtest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestatus"
 )
 
 // foreignCRDs is an API server on which the driver's CRDs appear only when repaired is closed.

@@ -14,10 +14,10 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/networkdriver/cleanup"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
-	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
-	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/subinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/cleanup"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 

@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/pflag"
 	"go4.org/netipx"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/xdpguard"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/xdpguard"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
 )

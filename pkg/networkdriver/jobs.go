@@ -15,8 +15,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
-	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 )
 

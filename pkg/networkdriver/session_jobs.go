@@ -13,12 +13,12 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
-	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/dra"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/devicecheck"
-	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
-	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
-	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/conformance"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/devicecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 )
 

@@ -16,10 +16,10 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/gatehook"
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/claimtest/fakenode"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/gatehook"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/metadata"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

@@ -21,9 +21,6 @@ import (
 	"github.com/cilium/networkdriver/test/oracle"
 )
 
-// deviceManagers is the directory that has the device managers.
-const deviceManagers = "pkg/networkdriver/"
-
 var failureLine = regexp.MustCompile(`(?m)^.*(--- FAIL|Error Trace:|Error: |Messages: |waited too long|panic: ).*$`)
 
 // TestPackagesOnNode runs those tests of the kernel-facing packages that this machine skips, on a node that has a PF and
@@ -72,9 +69,18 @@ func packagesOnNode(t *testing.T, choose func(t *testing.T, pkg string) []string
 	})
 	e.checkRestoredAtEnd()
 	for _, pkg := range []string{
-		"pkg/kernel/netnamespace", "pkg/nic", "pkg/kernel/hostnet", "pkg/networkdriver/podnet", "pkg/networkdriver/ipam/dad",
-		"pkg/networkdriver/devicehealth", "pkg/networkdriver/podtraffic/xdpguard", "pkg/networkdriver/nodepath",
-		deviceManagers + "subinterface", deviceManagers + "dummy", deviceManagers + "netdev", deviceManagers + "sriov",
+		"pkg/kernel/netnamespace",
+		"pkg/nic",
+		"pkg/kernel/hostnet",
+		"pkg/networkdriver/pod/podnet",
+		"pkg/networkdriver/claim/ipam/dad",
+		"pkg/networkdriver/device/devicehealth",
+		"pkg/networkdriver/pod/podtraffic/xdpguard",
+		"pkg/networkdriver/node/footprint/nodepath",
+		"pkg/networkdriver/device/subinterface",
+		"pkg/networkdriver/dummy",
+		"pkg/networkdriver/device/netdev",
+		"pkg/networkdriver/sriov",
 	} {
 		t.Run(path.Base(pkg), func(t *testing.T) {
 			tests := choose(t, pkg)
@@ -97,8 +103,10 @@ func packagesOnNode(t *testing.T, choose func(t *testing.T, pkg string) []string
 func BenchmarkOnNode(b *testing.B) {
 	const withPF = "-test.bench=BenchmarkLab -test.benchtime=30x"
 	for pkg, flags := range map[string]string{
-		deviceManagers + "subinterface": withPF, deviceManagers + "netdev": withPF, deviceManagers + "sriov": withPF,
-		"pkg/networkdriver/podtraffic/firewall": "-test.bench=Throughput -test.benchtime=600x",
+		"pkg/networkdriver/device/subinterface":     withPF,
+		"pkg/networkdriver/device/netdev":           withPF,
+		"pkg/networkdriver/sriov":                   withPF,
+		"pkg/networkdriver/pod/podtraffic/firewall": "-test.bench=Throughput -test.benchtime=600x",
 	} {
 		b.Run(path.Base(pkg), func(b *testing.B) {
 			n := cluster.Nodes()[0]
@@ -133,7 +141,7 @@ func TestConformanceOnNode(t *testing.T) {
 	e := reserveNode(t)
 	e.removeVFs(e.node)
 	e.checkRestoredAtEnd()
-	output, status := runOnNode(t, e.node, deviceManagers+"sriov", "-test.v -test.run=TestLabConformance")
+	output, status := runOnNode(t, e.node, "pkg/networkdriver/sriov", "-test.v -test.run=TestLabConformance")
 	e.removeVFs(e.node)
 	t.Log(output)
 	require.Zero(t, status)
@@ -167,7 +175,7 @@ func seedsOnNode(t *testing.T, comparisons, paths, policies int) {
 		}},
 		{"OrdinarySockets", func(e *T) {
 			e.onNode(e.node, "modprobe ipvlan")
-			run(e, "pkg/networkdriver/podtraffic/antispoof", fmt.Sprint("-test.run=OrdinarySockets -cases=", paths), "is a ipvlan")
+			run(e, "pkg/networkdriver/pod/podtraffic/antispoof", fmt.Sprint("-test.run=OrdinarySockets -cases=", paths), "is a ipvlan")
 		}},
 		{"Paths", func(e *T) {
 			run(e, "test/paths", fmt.Sprint("-test.run=TakesNothing -modules -cases=", paths),
@@ -178,7 +186,7 @@ func seedsOnNode(t *testing.T, comparisons, paths, policies int) {
 			e.onNode(e.node, "modprobe bonding max_bonds=0 && modprobe br_netfilter")
 			defer e.onNode(e.node, "modprobe -r br_netfilter")
 			const tests = "TestLabStacks|TestOtherPaths|TestBridgedGuest|TestGuestFrames|TestOnePortAtBothEnds|TestRandomPolicies"
-			output := run(e, "pkg/networkdriver/podtraffic/firewall", fmt.Sprintf("-test.run='%s' -seeds=%d", tests, policies),
+			output := run(e, "pkg/networkdriver/pod/podtraffic/firewall", fmt.Sprintf("-test.run='%s' -seeds=%d", tests, policies),
 				"--- PASS: TestLabStacks")
 			require.NotRegexp(e, "--- SKIP|the kernel has no|the kernel cannot", output)
 		}},

@@ -280,7 +280,7 @@ func (e *T) releaseRDMAAfterCrash() {
 // TestRailQdiscs restores the qdiscs that only the kernel for RDMA has among the lab's kernels.
 func TestRailQdiscs(t *testing.T) {
 	needsLab(t)
-	output, status := runOnNode(t, cluster.Nodes()[0], deviceManagers+"netdev",
+	output, status := runOnNode(t, cluster.Nodes()[0], "pkg/networkdriver/device/netdev",
 		"-test.v -test.run=TestQdiscsReturn -rail-qdiscs")
 	require.Zero(t, status, "%s", output)
 	require.Regexp(t, "--- PASS.*mqprio", output)

@@ -23,7 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 )
 
 // otherNode has the addresses that are in use from the start.

@@ -14,9 +14,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/test/hostnode"
 )

@@ -15,9 +15,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
 )
 
 // rails is how many rails each node has. measuredNodes is how many nodes prepare a claim.

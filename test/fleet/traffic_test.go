@@ -22,7 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/debug"
 	"github.com/cilium/networkdriver/pkg/testutils/forge"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/pkg/traffic"

@@ -21,7 +21,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt/kubevirttest"
 	"github.com/cilium/networkdriver/pkg/kernel/bridgeport"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	hostnic "github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"

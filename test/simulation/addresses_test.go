@@ -20,7 +20,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
-	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 )
 
 // theNetwork has fewer addresses than there are devices that can join it. Its IPv4 addresses span two subnets and two

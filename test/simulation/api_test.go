@@ -24,8 +24,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/claimstatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 

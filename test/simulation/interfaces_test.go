@@ -13,7 +13,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/nri"
 )
 
 // interfaceMutant disables one safeguard of bonds, leases or slow attaches.

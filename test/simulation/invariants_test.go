@@ -12,7 +12,7 @@ import (
 
 	"k8s.io/dynamic-resource-allocation/api/metadata/v1beta1"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 

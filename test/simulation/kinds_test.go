@@ -17,7 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	agentdevice "github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 

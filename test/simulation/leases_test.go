@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dhcp"
-	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/dhcp"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/packet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

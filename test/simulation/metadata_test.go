@@ -22,8 +22,8 @@ import (
 	"k8s.io/utils/ptr"
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/metadata"
 )
 
 // pluginDir survives a reboot.

@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/statedb"
 	resourceapi "k8s.io/api/resource/v1"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables/podinterface"
 )
 
 // marks is a setting in the API server that running pods follow, and what the kernel has of it.

@@ -21,7 +21,7 @@ import (
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/cdi"
 )
 
 // requestTimeout is how long the runtime waits for a plugin.

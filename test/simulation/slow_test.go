@@ -15,7 +15,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dad"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/dad"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

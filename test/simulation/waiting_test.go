@@ -15,9 +15,9 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/gatehook"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/gatehook"
 )
 
 // restarts reports whether a pod's containers may wait in the gate hook. The other pods have restartPolicy Never.

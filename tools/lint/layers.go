@@ -4,6 +4,7 @@
 package main
 
 import (
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -16,7 +17,7 @@ const module = "github.com/cilium/networkdriver/"
 
 // base may be imported by every layer but the API.
 const base = `pkg/concurrency pkg/crashpoint pkg/health pkg/httpserver pkg/ifname pkg/logging pkg/metrics
-	pkg/policyroute pkg/problem pkg/program pkg/statedir pkg/strictjson pkg/traffic pkg/version `
+	pkg/policyroute pkg/problem pkg/program pkg/required pkg/statedir pkg/strictjson pkg/traffic pkg/version `
 
 const (
 	agent    = "pkg/networkdriver"
@@ -43,8 +44,27 @@ func layers() map[string]string {
 		"pkg/ndev/dryrun":             forTools + agent,
 		"pkg/nic":                     base + "api pkg/kernel",
 		agent:                         forAgent + "pkg/debugapi",
-		agent + "/types":              forAgent,
 	}
+	// The agent's four parts form a stack: node, claim, pod, device. Each may use those below it, and what all share.
+	const (
+		shared    = forAgent + agent + "/types " + agent + "/tables " + agent + "/phase "
+		forDevice = shared + agent + "/device "
+		forPod    = forDevice + agent + "/pod "
+		forClaim  = forPod + agent + "/claim "
+	)
+	maps.Copy(all, map[string]string{
+		agent + "/types":  forAgent,
+		agent + "/phase":  base,
+		agent + "/tables": forDevice,
+		agent + "/device": forDevice,
+		agent + "/dummy":  forDevice,
+		agent + "/sriov":  forDevice,
+		agent + "/pod":    forPod,
+		agent + "/claim":  forClaim,
+		agent + "/node":   forClaim + "pkg/debugapi",
+		// A bridge's ports are cut off by the node's own firewall, which this kind therefore reads.
+		agent + "/device/subinterface": forDevice + agent + "/pod/podtraffic/firewall/hostfilter",
+	})
 	for dir := range strings.FieldsSeq(base) {
 		all[dir] = strings.Replace(base, dir, "", 1)
 	}
@@ -68,8 +88,8 @@ func rulesFor(pkg string) depguard.LinterSettings {
 	}
 	rules := depguard.LinterSettings{layer: {Allow: allowed, Deny: map[string]string{module: seeLayers}}}
 	if strings.HasPrefix(pkg, agent+"/") {
-		denied := map[string]string{module + agent + "$": "the agent's parts must not depend on their assembly"}
-		for _, kind := range []string{"dummy", "netdev", "sriov", "subinterface"} {
+		denied := map[string]string{}
+		for _, kind := range []string{"dummy", "sriov", "device/netdev", "device/subinterface"} {
 			if own := agent + "/" + kind; !strings.HasPrefix(pkg, own) {
 				denied[module+own] = "only the agent's cell names a kind of device; use a trait"
 			}

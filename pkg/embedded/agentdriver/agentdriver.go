@@ -11,8 +11,8 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/embedded"
 	"github.com/cilium/networkdriver/pkg/networkdriver"
-	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodeconfig"
 )
 
 const nodeFlag, ciliumNodeFlag = "node-name", "auto-create-cilium-node-resource"

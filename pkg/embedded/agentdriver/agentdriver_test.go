@@ -22,7 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/embedded"
 	"github.com/cilium/networkdriver/pkg/networkdriver"
-	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
 	"github.com/cilium/networkdriver/pkg/testutils/embeddedtest"
 )
 

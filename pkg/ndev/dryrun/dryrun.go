@@ -25,8 +25,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/plan"
-	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
-	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/admission"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
-	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/netdev"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/apitest"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 

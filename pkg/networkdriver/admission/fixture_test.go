@@ -1,9 +1,0 @@
-// SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of the Cilium Network Driver
-
-package admission
-
-import "github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
-
-// partialChecker returns a Checker for the test of one check, which needs only some of the dependencies.
-func partialChecker(p Params) *Checker { return &Checker{Params: fakenode.Complete(p)} }
