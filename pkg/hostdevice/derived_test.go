@@ -19,7 +19,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	drivertypes "github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -142,7 +142,7 @@ func TestDerivedRoutesMatchTheDriver(t *testing.T) {
 			require.NoError(t, err)
 			dev := driverNIC{id: nic.Identity{Kind: "veth", Index: link.Attrs().Index}, host: nic.Read(link)}
 			b.pod = newTestNS(t)
-			mover := podnet.New(log, podnet.Config{HostNetNS: b.host.path})
+			mover := links.New(log, links.Config{HostNetNS: b.host.path})
 			_, err = mover.Attach(t.Context(), b.pod.path, dev, link.Attrs().Index, row.Config)
 			require.NoError(t, err)
 			driverRules, driverRoutes := b.pod.tableOf(prefix.Addr())

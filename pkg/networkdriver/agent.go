@@ -46,7 +46,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/bandwidth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/tap"
@@ -108,7 +108,7 @@ type agent struct {
 	// annotations are those of the NodeConfig.
 	annotations concurrency.Watchable[map[string]string]
 	// survey has the one socket for the kernel's events of all pods, which also serves the device managers.
-	survey podnet.Survey
+	survey drift.Survey
 	// session is set before the phase Started.
 	session *session
 }

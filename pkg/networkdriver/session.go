@@ -42,9 +42,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/metadata"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/numa"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podhealth"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/antispoof"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/bandwidth"
@@ -81,8 +81,8 @@ type session struct {
 
 	manager   *allocation.Manager
 	hooks     *nri.Hooks
-	mover     *podnet.Mover
-	announcer *podnet.Announcer
+	mover     *links.Mover
+	announcer *links.Announcer
 	writer    *claimstatus.Writer
 	rules     []podtraffic.Rule
 	live      *live.Networks
@@ -224,11 +224,11 @@ func (s *session) buildHost(managers []device.Manager) *executor.Host {
 		checkers[m.Type()] = m
 	}
 	clusterCIDRs, _ := a.Config.clusterIPSet() // Config.complete has checked the flag
-	s.mover = podnet.New(a.Logger, podnet.Config{
+	s.mover = links.New(a.Logger, links.Config{
 		Sysfs: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath, Renames: s.Journal, ClusterCIDRs: clusterCIDRs,
 		FoundRanges: a.Cluster.List,
 	})
-	s.announcer = podnet.NewAnnouncer(a.Logger)
+	s.announcer = links.NewAnnouncer(a.Logger)
 	return executor.NewHost(executor.HostParams{
 		Mover: s.mover, Announcer: s.announcer, Survey: &a.survey,
 		Checkers: checkers, Owners: nicOwners,

@@ -21,7 +21,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt/kubevirttest"
 	"github.com/cilium/networkdriver/pkg/kernel/bridgeport"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	hostnic "github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -118,7 +118,7 @@ func attachGuestPort(t *testing.T, node, name string, binding kubevirttest.Bindi
 	require.NoError(t, err)
 	config.Silent = silent
 	inner := guestPort{id: hostnic.Identity{Kind: "veth", Index: port.Attrs().ParentIndex, Alias: name}}
-	_, err = podnet.New(log, podnet.Config{HostNetNS: node}).Attach(t.Context(), pod, inner, 0, config)
+	_, err = links.New(log, links.Config{HostNetNS: node}).Attach(t.Context(), pod, inner, 0, config)
 	require.NoError(t, err)
 	return pod
 }

@@ -33,7 +33,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netdev"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/subinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dummy"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -51,7 +51,7 @@ func runDriver(s *sandbox, c *testCase, mistake func(*types.DeviceConfig)) error
 	cluster.AddPrefix(netip.MustParsePrefix(clusterCIDR))
 	cidrs, err := cluster.IPSet()
 	require.NoError(s.t, err)
-	mover := podnet.New(quiet, podnet.Config{ClusterCIDRs: cidrs})
+	mover := links.New(quiet, links.Config{ClusterCIDRs: cidrs})
 	for _, i := range c.Order {
 		if mistake != nil {
 			mistake(&claims[i].Config)

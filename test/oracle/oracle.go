@@ -4,7 +4,7 @@
 // Package oracle tests that a migrated pod gets what the real CNI plugins would give it.
 //
 // A seed determines a pod's NetworkAttachmentDefinitions and annotation. The plugins attach them to one network
-// namespace, through libcni and a model of Multus. The converter, the webhook, the device managers and package podnet
+// namespace, through libcni and a model of Multus. The converter, the webhook, the device managers and package links
 // attach them to another. The test then compares what the kernel reports. A veth stands for a physical NIC.
 // sriov, bond, InfiniBand, dhcp and whereabouts are not compared.
 package oracle

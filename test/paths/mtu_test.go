@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
@@ -112,8 +112,8 @@ func TestRunningPodIsCorrectedForCilium(t *testing.T) {
 	})
 	// examine does what an agent does after its start.
 	examine := func(a attachment) string {
-		var survey podnet.Survey
-		if survey.Examine(a.mover, []podnet.Subject{{Prepared: a.Prepared, IsConfigured: true}})[0].NeedsRestore {
+		var survey drift.Survey
+		if survey.Examine(a.mover, []drift.Subject{{Prepared: a.Prepared, IsConfigured: true}})[0].NeedsRestore {
 			return survey.Restore(a.mover, a.Prepared).Reason
 		}
 		return "unchanged"

@@ -27,7 +27,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -209,7 +209,7 @@ func clusterRanges() *netipx.IPSet {
 
 // attachment is the second network of a running pod.
 type attachment struct {
-	mover *podnet.Mover
+	mover *links.Mover
 	types.Prepared
 }
 
@@ -265,11 +265,11 @@ func (s scenario) attach(t *testing.T, site *site, pod string) attachment {
 	require.NoError(t, err)
 	id.Index = link.Index
 
-	settings := podnet.Config{HostNetNS: node, FoundRanges: site.foundRanges(t, s)}
+	settings := links.Config{HostNetNS: node, FoundRanges: site.foundRanges(t, s)}
 	if s.cni() != nil { // Only a converted network needs the Helm value.
 		settings.ClusterCIDRs = clusterRanges()
 	}
-	mover := podnet.New(slog.New(slog.DiscardHandler), settings)
+	mover := links.New(slog.New(slog.DiscardHandler), settings)
 	dev := devicetest.Device{Description: device.Info{Name: "lan", KernelIfName: "lan"}, ID: id}
 	attached, err := mover.Attach(t.Context(), pod, dev, 0, config)
 	require.NoError(t, err)

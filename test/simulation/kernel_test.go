@@ -14,7 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	agentdevice "github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -244,16 +244,16 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 	}
 	v := k.vf(dev.IfName())
 	if !v.hasLink() || v.netns != "" && v.netns != netns {
-		return nil, podnet.ErrLinkGone
+		return nil, links.ErrLinkGone
 	}
 	if v.netns == "" && !v.virtual && v.links != link {
-		return nil, podnet.ErrLinkReplaced
+		return nil, links.ErrLinkReplaced
 	}
 	if name == "" || config.Bond != nil && v.netns == netns {
 		name = v.ifName
 	}
 	if netns != temporary && k.nameIn(netns, name, v) != name {
-		return nil, &podnet.NameTakenError{Name: name}
+		return nil, &links.NameTakenError{Name: name}
 	}
 	entered := v.netns != netns
 	v.netns = netns
@@ -310,17 +310,17 @@ func (k *kernel) detach(dev types.Device) error {
 	return nil
 }
 
-func (k *kernel) where(netns string, dev types.Device) podnet.Location {
+func (k *kernel) where(netns string, dev types.Device) links.Location {
 	v := k.vf(dev.IfName())
 	switch {
 	case !v.hasLink():
-		return podnet.Location{Why: "the device has no driver"}
+		return links.Location{Why: "the device has no driver"}
 	case v.netns != "" && v.netns == netns:
-		return podnet.Location{Place: podnet.InPod, Attachment: k.describe(v), NoMaster: v.bond == ""}
+		return links.Location{Place: links.InPod, Attachment: k.describe(v), NoMaster: v.bond == ""}
 	case v.netns == "":
-		return podnet.Location{Place: podnet.OnHost}
+		return links.Location{Place: links.OnHost}
 	default:
-		return podnet.Location{Place: podnet.Elsewhere}
+		return links.Location{Place: links.Elsewhere}
 	}
 }
 

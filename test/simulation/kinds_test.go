@@ -17,7 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	agentdevice "github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -237,7 +237,7 @@ func (k *kernel) cniDel(sb *sandbox) {
 
 func (w *simNode) awaitTaken(ctx context.Context, netns string, dev types.Device) (*types.Attachment, error) {
 	seen, err := w.Locate(ctx, netns, dev)
-	if err == nil && seen.Place != podnet.InPod {
+	if err == nil && seen.Place != links.InPod {
 		err = errors.New("no CNI plugin has brought the device into the pod")
 	}
 	return seen.Attachment, err

@@ -24,7 +24,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/dhcp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/cdi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -86,7 +87,7 @@ func (w *simNode) Attach(ctx context.Context, netns string, dev types.Device, li
 		found, err = w.sim.kernel.attach(actorOf(ctx), netns, dev, link, config)
 		return err
 	})
-	if _, taken := errors.AsType[*podnet.NameTakenError](err); taken || errors.Is(err, errKernel) {
+	if _, taken := errors.AsType[*links.NameTakenError](err); taken || errors.Is(err, errKernel) {
 		undo()
 	}
 	if err == nil && config.Bond != nil {
@@ -134,7 +135,7 @@ func (w *simNode) Release(ctx context.Context, row *tables.DRAAllocation) {
 
 func (w *simNode) ReleaseRetained(claim kubetypes.UID) { w.allocator.ReleaseRetained(claim) }
 
-func (w *simNode) Locate(ctx context.Context, netns string, dev types.Device) (seen podnet.Location, err error) {
+func (w *simNode) Locate(ctx context.Context, netns string, dev types.Device) (seen links.Location, err error) {
 	err = w.ask(ctx, "where is "+dev.IfName()+", "+netns, nil, func() error {
 		seen = w.sim.kernel.where(netns, dev)
 		w.sim.note("  %d %s", seen.Place, seen.Why)
@@ -237,18 +238,18 @@ func (w *simNode) Check(ctx context.Context, rows []*tables.DRAAllocation) []err
 	return errs
 }
 
-func (w *simNode) Examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
+func (w *simNode) Examine(ctx context.Context, rows []*tables.DRAAllocation) []drift.Finding {
 	if len(rows) == 0 {
 		return nil
 	}
-	findings := make([]podnet.Finding, len(rows))
-	for i, drift := range w.Check(ctx, rows) {
-		findings[i].Drift = drift
+	findings := make([]drift.Finding, len(rows))
+	for i, err := range w.Check(ctx, rows) {
+		findings[i].Drift = err
 	}
 	w.sim.do(&call{process: w.process, key: actorOf(ctx) + ": find the links", effect: func() {
 		for i, row := range rows {
 			if a := row.Attachment; a != nil && !a.Moved {
-				findings[i].InPod = w.sim.kernel.where(a.NetNS, row.PreparedDevice).Place == podnet.InPod
+				findings[i].InPod = w.sim.kernel.where(a.NetNS, row.PreparedDevice).Place == links.InPod
 			}
 		}
 	}})

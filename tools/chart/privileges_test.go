@@ -29,8 +29,9 @@ func TestCapabilities(t *testing.T) {
 	)
 	programs := map[string]string{}
 	for pkg, tests := range map[string][]string{
-		"pkg/networkdriver/pod/podnet": {move, tell, hear},
-		"pkg/kernel/netnamespace":      {find},
+		"pkg/networkdriver/pod/links": {move, tell},
+		"pkg/networkdriver/pod/drift": {hear},
+		"pkg/kernel/netnamespace":     {find},
 	} {
 		program := filepath.Join(t.TempDir(), "tests")
 		for _, test := range tests {

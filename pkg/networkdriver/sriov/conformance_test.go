@@ -22,7 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/conformance"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/cardmodel"
 )
@@ -211,7 +211,7 @@ func TestConformanceWithoutModules(t *testing.T) {
 func TestLabConformance(t *testing.T) {
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
 	l := startLab(t, log.Handler())
-	host, err := conformance.NewHost(log, "/sys", podnet.New(log, podnet.Config{}))
+	host, err := conformance.NewHost(log, "/sys", links.New(log, links.Config{}))
 	require.NoError(t, err)
 	defer host.Close()
 	suite := conformance.Suite{Node: host, Manager: l.Manager, Device: l.device(t, 2), Peer: l.device(t, 3), VLAN: conformanceVLAN}

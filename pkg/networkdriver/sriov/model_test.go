@@ -20,7 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/conformance"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/nicowner"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
@@ -81,7 +81,7 @@ func (c *modelConnection) Received() bool { return c.hasArrived }
 func (c *modelConnection) Close()         {}
 
 // modelMover is the agent's mover without a network's IP configuration, which the model lacks and no card sees.
-type modelMover struct{ *podnet.Mover }
+type modelMover struct{ *links.Mover }
 
 func (m modelMover) Attach(
 	ctx context.Context, netns string, d types.Device, index int, cfg types.DeviceConfig,
@@ -120,7 +120,7 @@ type model struct {
 	*cardmodel.Node
 	manager *Manager
 	kernel  modelKernel
-	mover   *podnet.Mover
+	mover   *links.Mover
 	host    *conformance.Host
 	pod     *netnamespace.Namespace
 }
@@ -131,7 +131,7 @@ func newModel(t *testing.T, card cardmodel.Card, vfs int) *model {
 	follower := rdma.NewFollowerOn(func(ns *netnamespace.Namespace) (rdma.Socket, error) {
 		return modelSocket{node: node, namespace: ns.Path}, nil
 	})
-	mover := podnet.New(log, podnet.Config{Kernel: node, Sysfs: node.Sysfs, RDMA: follower})
+	mover := links.New(log, links.Config{Kernel: node, Sysfs: node.Sysfs, RDMA: follower})
 	host, err := conformance.NewHostOn(modelMachine{node}, log, node.Sysfs, modelMover{mover})
 	require.NoError(t, err)
 	m := &model{

@@ -55,7 +55,7 @@ type Device interface {
 	Validate(cfg DeviceConfig) error
 
 	// Setup applies the whole configuration on the host and returns the prepared device, which has a snapshot of the
-	// earlier state. It does not move the interface; package podnet does. Setup is idempotent, keeps an existing
+	// earlier state. It does not move the interface; package links does. Setup is idempotent, keeps an existing
 	// snapshot, and undoes its changes on failure.
 	Setup(ctx context.Context, cfg DeviceConfig) (Device, error)
 

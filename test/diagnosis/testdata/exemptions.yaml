@@ -83,5 +83,5 @@
     These need a PodGroup, KubeVirt, or a container that lists no claim and starts while the agent is down. TestGroup
     and TestFindings cover them with written objects.
   reasons: [ReservedForGroup, NotBridgeable, AddressNotKept, RouteNotOffered, RunsWithoutDevice, FailedPrepare]
-- because: These need a reboot, or a program in the pod. TestRecovery and the tests of package podnet cause them.
+- because: These need a reboot, or a program in the pod. TestRecovery and the tests of package drift cause them.
   reasons: [NotPrepared, InterfaceDown, AddressLost, RouteLost]

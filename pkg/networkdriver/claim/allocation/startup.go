@@ -18,7 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 )
 
 // APITimeout is how long a starting agent waits for the API server to return the node's configuration and claims. After
@@ -29,7 +29,7 @@ const APITimeout = 5 * time.Second
 type Startup struct {
 	Restorer *Restorer
 	Journal  *journal.Journal
-	Mover    *podnet.Mover
+	Mover    *links.Mover
 	// Pods lists the node's pods. It retries until the context ends.
 	Pods func(context.Context) ([]*corev1.Pod, error)
 	// FromLast is true if the agent started from the saved node config, because the API server did not answer.

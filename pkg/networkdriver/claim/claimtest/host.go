@@ -14,7 +14,8 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/claimtest/fakenode"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -102,8 +103,8 @@ func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, _ int
 	}
 	return &types.Attachment{IfName: config.PodIfName, IfIndex: h.IfIndex}, nil
 }
-func (h *Host) Locate(context.Context, string, types.Device) (podnet.Location, error) {
-	return podnet.Location{}, errors.New("not expected")
+func (h *Host) Locate(context.Context, string, types.Device) (links.Location, error) {
+	return links.Location{}, errors.New("not expected")
 }
 
 func (h *Host) CheckNetNS(netns string) error {
@@ -232,12 +233,12 @@ func (h *Host) IsHeld(_ context.Context, row *tables.DRAAllocation) (bool, error
 	return h.Held(row)
 }
 
-func (h *Host) Examine(ctx context.Context, rows []*tables.DRAAllocation) (findings []podnet.Finding) {
+func (h *Host) Examine(ctx context.Context, rows []*tables.DRAAllocation) (findings []drift.Finding) {
 	if len(rows) == 0 {
 		return nil
 	}
-	for _, drift := range h.Check(ctx, rows) {
-		findings = append(findings, podnet.Finding{Drift: drift})
+	for _, err := range h.Check(ctx, rows) {
+		findings = append(findings, drift.Finding{Drift: err})
 	}
 	return findings
 }

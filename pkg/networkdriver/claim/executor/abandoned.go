@@ -7,7 +7,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -20,7 +20,7 @@ func (h *Host) ReleaseAbandoned(ctx context.Context, row *tables.DRAAllocation,
 		return err
 	}
 	if movesLink(row) {
-		if err := h.Detach(ctx, "", row.PreparedDevice); err != nil && !errors.Is(err, podnet.ErrLinkGone) {
+		if err := h.Detach(ctx, "", row.PreparedDevice); err != nil && !errors.Is(err, links.ErrLinkGone) {
 			return err
 		}
 	}

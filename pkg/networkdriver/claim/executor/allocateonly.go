@@ -9,7 +9,7 @@ import (
 	"fmt"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -27,7 +27,7 @@ var errNotTaken = problem.NotMovedByCNI.Wrap(
 // findTaken describes the link that a CNI plugin has moved into the pod.
 func (h *Host) findTaken(ctx context.Context, netns string, dev types.Device) (*types.Attachment, error) {
 	seen, err := h.Locate(ctx, netns, dev)
-	if err == nil && seen.Place != podnet.InPod {
+	if err == nil && seen.Place != links.InPod {
 		err = errNotTaken
 	}
 	return seen.Attachment, err
@@ -53,7 +53,7 @@ func (h *Host) checkReturned(ctx context.Context, dev types.Device) error {
 		}
 	}
 	seen, err := h.Locate(ctx, "", dev)
-	if err == nil && seen.Place == podnet.Elsewhere {
+	if err == nil && seen.Place == links.Elsewhere {
 		err = fmt.Errorf("the device is not released yet: %w", errNotReturned)
 	}
 	return err

@@ -16,7 +16,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/nicowner"
@@ -62,7 +62,7 @@ func TestAllocateOnly(t *testing.T) {
 	sysfs := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(sysfs, "bus/pci/devices/0000:03:00.1/net"), 0o755))
 	o := NewHost(HostParams{
-		Mover:  podnet.New(log, podnet.Config{HostNetNS: hostPath, Sysfs: sysfs}),
+		Mover:  links.New(log, links.Config{HostNetNS: hostPath, Sysfs: sysfs}),
 		Owners: ownership.NICs{Dir: nicowner.Dir(t.TempDir())},
 	})
 	dev := takeable{id: nic.Identity{Kind: "veth", Alias: alias}}

@@ -11,7 +11,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -189,12 +189,12 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s types.Sandbox) {
 		config.PodIfName = m.filteredAs // the host may have renamed a link that would keep its name
 	}
 	attachment, err := e.attachLink(ctx, m, s, config)
-	if errors.Is(err, podnet.ErrLinkGone) {
+	if errors.Is(err, links.ErrLinkGone) {
 		if m.err = problem.InStage("fetch", e.recover(ctx, m)); m.err != nil {
 			return
 		}
 	}
-	if errors.Is(err, podnet.ErrLinkGone) || errors.Is(err, podnet.ErrLinkReplaced) {
+	if errors.Is(err, links.ErrLinkGone) || errors.Is(err, links.ErrLinkReplaced) {
 		e.verifyBeforeMove(ctx, []*move{m})
 		if m.err != nil {
 			return

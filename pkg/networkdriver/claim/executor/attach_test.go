@@ -17,7 +17,7 @@ import (
 	"go.uber.org/goleak"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -456,7 +456,7 @@ func TestPodFault(t *testing.T) {
 		err      error
 		podFault bool
 	}{
-		{fmt.Errorf("add a route: %w", podnet.ErrPodConflict), true},
+		{fmt.Errorf("add a route: %w", links.ErrPodConflict), true},
 		{errors.New("the PF is busy"), false},
 		{errNotTaken, true},
 		{nil, false},

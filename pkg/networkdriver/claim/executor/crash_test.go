@@ -23,7 +23,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -107,18 +108,18 @@ func (l agentRun) Detach(_ context.Context, _ string, dev types.Device) error {
 	return l.step(func() error { l.place[dev.IfName()] = ""; return nil })
 }
 
-func (l agentRun) Locate(_ context.Context, netns string, dev types.Device) (podnet.Location, error) {
+func (l agentRun) Locate(_ context.Context, netns string, dev types.Device) (links.Location, error) {
 	if l.place[dev.IfName()] == netns {
-		return podnet.Location{Place: podnet.InPod, Attachment: &types.Attachment{}}, nil
+		return links.Location{Place: links.InPod, Attachment: &types.Attachment{}}, nil
 	}
-	return podnet.Location{Place: podnet.OnHost}, nil
+	return links.Location{Place: links.OnHost}, nil
 }
 
 func (l agentRun) Check(_ context.Context, rows []*tables.DRAAllocation) []error {
 	return make([]error, len(rows))
 }
 
-func (l agentRun) Examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
+func (l agentRun) Examine(ctx context.Context, rows []*tables.DRAAllocation) []drift.Finding {
 	return examineBy(ctx, l, rows)
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/clockhold"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -75,9 +76,9 @@ type Links interface {
 	// HostIndex returns the index of the device's link on the host, or 0 if the link is not there.
 	HostIndex(ctx context.Context, dev types.Device) (int, error)
 	// Attach moves the device's link from the host into the namespace, configures it and brings it up. It moves a
-	// physical link only if the link still has the given index, and otherwise returns [podnet.ErrLinkReplaced]. A link
+	// physical link only if the link still has the given index, and otherwise returns [links.ErrLinkReplaced]. A link
 	// that is already in the namespace gets the configuration that it lacks. After a failed move, the link is on the
-	// host. [podnet.ErrLinkGone] means that the link is in neither namespace. If Attach fails after it has begun to
+	// host. [links.ErrLinkGone] means that the link is in neither namespace. If Attach fails after it has begun to
 	// move the link, it calls undo before the link returns to the host.
 	Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig, undo func(),
 	) (*types.Attachment, error)
@@ -89,7 +90,7 @@ type Links interface {
 	// Announce informs the neighbours of an attached link of its addresses. It does not block.
 	Announce(attachment *types.Attachment, config types.DeviceConfig)
 	// Locate looks for the link, starting in the namespace.
-	Locate(ctx context.Context, netns string, dev types.Device) (podnet.Location, error)
+	Locate(ctx context.Context, netns string, dev types.Device) (links.Location, error)
 	// CheckNetNS returns an error if the path is empty, no longer exists or is the host network namespace.
 	CheckNetNS(netns string) error
 	// HoldNetNS returns a path to the same namespace that stays valid until release is called. It returns the given path
@@ -111,7 +112,7 @@ type Devices interface {
 	// entry is nil for a device without drift. Check changes nothing.
 	Check(ctx context.Context, rows []*tables.DRAAllocation) []error
 	// Examine is a cheaper Check for all of the node's devices, which also finds most links in their pods.
-	Examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding
+	Examine(ctx context.Context, rows []*tables.DRAAllocation) []drift.Finding
 	// Listen subscribes to the kernel's events until stop is called, so that Examine can skip unchanged pods.
 	Listen() (stop func())
 	// RestoreLoss adds what the kernel has dropped from an interface in its pod, and returns what remains lost.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -28,14 +28,14 @@ func (e *Executor) recordLink(m *move, s types.Sandbox, found *types.Attachment)
 	if !isFollowed {
 		earlier.Attachment = beforeRestart(m.row, found)
 	}
-	a := inSandbox(s, podnet.WithGivenAddresses(found, earlier))
+	a := inSandbox(s, links.WithGivenAddresses(found, earlier))
 	m.now.Attachment = a
 	m.now.FormerIPs = nil
 	if !isFollowed {
 		return
 	}
 	a.Again = m.row.Attachment.Again
-	switch described, differs := podnet.AsDescribed(a, m.row.Attachment, m.now.Config); {
+	switch described, differs := links.AsDescribed(a, m.row.Attachment, m.now.Config); {
 	case !differs:
 	case e.mayDescribe(m.row):
 		m.now.Progress.DescribedAt = e.deps.Clock.Now()

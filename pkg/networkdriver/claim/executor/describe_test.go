@@ -15,7 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -57,8 +57,8 @@ func newRunningPod(t *testing.T) *runningPod {
 func (p *runningPod) startAgent() {
 	log := slog.New(slog.DiscardHandler)
 	host := NewHost(HostParams{
-		Mover:     podnet.New(log, podnet.Config{HostNetNS: p.hostNetNS, Sysfs: p.tb.TempDir()}),
-		Announcer: podnet.NewAnnouncer(log),
+		Mover:     links.New(log, links.Config{HostNetNS: p.hostNetNS, Sysfs: p.tb.TempDir()}),
+		Announcer: links.NewAnnouncer(log),
 	})
 	p.deps.Links = host
 	p.deps.Devices = host

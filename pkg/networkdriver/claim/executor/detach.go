@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -86,7 +86,7 @@ func (e *Executor) isIn(ctx context.Context, row *tables.DRAAllocation, s types.
 		return attachedTo(row, s.ID)
 	}
 	seen, err := e.deps.Links.Locate(ctx, s.NetNS, row.PreparedDevice)
-	return err == nil && seen.Place == podnet.InPod
+	return err == nil && seen.Place == links.InPod
 }
 
 // hasNoLinkYet reports whether the device's link waits to be created in its pod. A search for that link would enter
@@ -133,7 +133,7 @@ func (e *Executor) takeLink(ctx context.Context, netns string, row *tables.DRAAl
 }
 
 func (e *Executor) detachLink(ctx context.Context, netns string, row *tables.DRAAllocation) error {
-	if err := e.deps.Links.Detach(ctx, netns, row.PreparedDevice); err != nil && !errors.Is(err, podnet.ErrLinkGone) {
+	if err := e.deps.Links.Detach(ctx, netns, row.PreparedDevice); err != nil && !errors.Is(err, links.ErrLinkGone) {
 		return problem.InStage("move", err)
 	}
 	return nil

@@ -14,11 +14,13 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/routing"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
+
 
 // harm is a reason to take a device out of its pod.
 type harm string
@@ -111,7 +113,7 @@ func (e *Executor) repair(ctx context.Context, m *move, drift error) {
 	if isIdle(m.now, drift) {
 		return
 	}
-	if errors.Is(drift, podnet.ErrRoutesOutdated) {
+	if errors.Is(drift, routing.ErrRoutesOutdated) {
 		e.log.Debug("The routes of a pod follow a change", "device", m.row.DeviceName, "pod", m.row.Pod())
 		return
 	}
@@ -198,9 +200,9 @@ func (e *Executor) linkMisplaced(ctx context.Context, row *tables.DRAAllocation)
 	if !link.Physical() && (row.Inventoried() == row.DeviceName || row.Attachment.Moved) {
 		return false
 	}
-	place := podnet.InPod
+	place := links.InPod
 	if row.Attachment.Moved {
-		place = podnet.Elsewhere
+		place = links.Elsewhere
 	}
 	seen, err := e.deps.Links.Locate(ctx, row.Attachment.NetNS, row.PreparedDevice)
 	return err != nil || seen.Place != place
@@ -214,7 +216,7 @@ func (e *Executor) sandboxGone(ctx context.Context, row *tables.DRAAllocation) b
 		return false
 	}
 	seen, err := e.deps.Links.Locate(ctx, row.Attachment.NetNS, row.PreparedDevice)
-	return err == nil && (seen.Place == podnet.OnHost || seen.Place == podnet.Gone)
+	return err == nil && (seen.Place == links.OnHost || seen.Place == links.Gone)
 }
 
 // RepairPod makes the kernel agree with the pod's rows after something else changed a device: it restores a VLAN on the

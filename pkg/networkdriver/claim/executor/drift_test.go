@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -35,17 +35,17 @@ func (w *fakeNode) Check(_ context.Context, rows []*tables.DRAAllocation) []erro
 	return errs
 }
 
-func (w *fakeNode) Examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
+func (w *fakeNode) Examine(ctx context.Context, rows []*tables.DRAAllocation) []drift.Finding {
 	return examineBy(ctx, w, rows)
 }
 
 // examineBy finds only the drift that Check reports.
-func examineBy(ctx context.Context, d Devices, rows []*tables.DRAAllocation) (findings []podnet.Finding) {
+func examineBy(ctx context.Context, d Devices, rows []*tables.DRAAllocation) (findings []drift.Finding) {
 	if len(rows) == 0 {
 		return nil
 	}
-	for _, drift := range d.Check(ctx, rows) {
-		findings = append(findings, podnet.Finding{Drift: drift})
+	for _, err := range d.Check(ctx, rows) {
+		findings = append(findings, drift.Finding{Drift: err})
 	}
 	return findings
 }

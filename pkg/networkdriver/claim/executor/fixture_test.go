@@ -24,7 +24,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/cdi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -194,11 +194,11 @@ func (w *fakeNode) Attach(_ context.Context, netns string, dev types.Device, lin
 	at, ok := w.place[dev.Link()]
 	switch {
 	case !ok:
-		return nil, podnet.ErrLinkGone
+		return nil, links.ErrLinkGone
 	case at != "" && at != netns:
-		return nil, podnet.ErrLinkGone
+		return nil, links.ErrLinkGone
 	case at == "" && dev.Link().Physical() && link != 10+w.made:
-		return nil, podnet.ErrLinkReplaced
+		return nil, links.ErrLinkReplaced
 	}
 	w.place[dev.Link()] = netns
 	return &types.Attachment{IfName: config.PodIfName, IfIndex: 2, MAC: "02:00:00:00:00:01"}, nil
@@ -212,27 +212,27 @@ func (w *fakeNode) Detach(_ context.Context, netns string, dev types.Device) err
 	defer w.mu.Unlock()
 	w.detachedFrom = netns
 	if _, ok := w.place[dev.Link()]; !ok {
-		return podnet.ErrLinkGone
+		return links.ErrLinkGone
 	}
 	w.place[dev.Link()] = ""
 	return nil
 }
 
-func (w *fakeNode) Locate(_ context.Context, netns string, dev types.Device) (podnet.Location, error) {
+func (w *fakeNode) Locate(_ context.Context, netns string, dev types.Device) (links.Location, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	at, ok := w.place[dev.Link()]
 	switch {
 	case w.fail["where "+dev.IfName()] != nil:
-		return podnet.Location{}, w.fail["where "+dev.IfName()]
+		return links.Location{}, w.fail["where "+dev.IfName()]
 	case !ok:
-		return podnet.Location{Why: "the device has no driver"}, nil
+		return links.Location{Why: "the device has no driver"}, nil
 	case at == "":
-		return podnet.Location{Place: podnet.OnHost}, nil
+		return links.Location{Place: links.OnHost}, nil
 	case at == netns:
-		return podnet.Location{Place: podnet.InPod, Attachment: &types.Attachment{IfName: "found0", IfIndex: 2}}, nil
+		return links.Location{Place: links.InPod, Attachment: &types.Attachment{IfName: "found0", IfIndex: 2}}, nil
 	}
-	return podnet.Location{Place: podnet.Elsewhere}, nil
+	return links.Location{Place: links.Elsewhere}, nil
 }
 
 func (w *fakeNode) HoldNetNS(netns string) (string, func()) { return "held " + netns, func() {} }

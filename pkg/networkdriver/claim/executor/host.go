@@ -14,7 +14,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -36,10 +37,10 @@ type DriftChecker interface {
 
 // HostParams are the dependencies of a [Host].
 type HostParams struct {
-	*podnet.Mover
-	*podnet.Announcer
+	*links.Mover
+	*links.Announcer
 	// Survey follows the changes in pods. The default is a new one.
-	Survey *podnet.Survey
+	Survey *drift.Survey
 	// Checkers are the device managers that can detect drift.
 	Checkers     map[types.DeviceManagerType]DriftChecker
 	RebindReason RebindReason
@@ -60,7 +61,7 @@ type Host struct {
 
 // NewHost returns a Host.
 func NewHost(p HostParams) *Host {
-	p.Survey = cmp.Or(p.Survey, &podnet.Survey{})
+	p.Survey = cmp.Or(p.Survey, &drift.Survey{})
 	return &Host{HostParams: p}
 }
 
@@ -209,10 +210,10 @@ func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error 
 }
 
 // Examine implements [Devices].
-func (h *Host) Examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
-	devices := make([]podnet.Subject, len(rows))
+func (h *Host) Examine(ctx context.Context, rows []*tables.DRAAllocation) []drift.Finding {
+	devices := make([]drift.Subject, len(rows))
 	for i, row := range rows { // Rows are immutable, so a changed row is a new pointer.
-		devices[i] = podnet.Subject{Prepared: preparedOf(row), Revision: row, IsConfigured: canLose(row)}
+		devices[i] = drift.Subject{Prepared: preparedOf(row), Revision: row, IsConfigured: canLose(row)}
 	}
 	findings := h.Survey.Examine(h.Mover, devices)
 	for i, err := range h.askManagers(ctx, rows) {
@@ -240,7 +241,7 @@ func (h *Host) Attach(
 	if err != nil {
 		return nil, err
 	}
-	return podnet.WithGivenAddresses(a, types.Prepared{Device: dev, Config: config}), nil
+	return links.WithGivenAddresses(a, types.Prepared{Device: dev, Config: config}), nil
 }
 
 // askManagers asks each device manager once for the drift of its devices.

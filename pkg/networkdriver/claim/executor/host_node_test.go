@@ -18,7 +18,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -42,7 +42,7 @@ func TestNewAddressOfParentIsDrift(t *testing.T) {
 	testenv.IP(t, pod, "link set eth0 up", "address add 10.244.1.5/24 dev eth0", "route add default via 10.244.1.1",
 		"link set net1 up", "address add 192.0.2.10/24 dev net1")
 	host := NewHost(HostParams{
-		Mover:    podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: node}),
+		Mover:    links.New(slog.New(slog.DiscardHandler), links.Config{HostNetNS: node}),
 		Checkers: map[types.DeviceManagerType]DriftChecker{types.DeviceManagerTypeMacvlan: healthyMacvlan{}},
 	})
 	rows := []*tables.DRAAllocation{{
@@ -98,7 +98,8 @@ func (s *rebindSpy) Rebind(_ context.Context, opts device.RebindOptions) error {
 
 // Only with the configuration can a VF leave its claim's VLAN before it has a new interface.
 func TestRebindIsToldOfTheRelease(t *testing.T) {
-	host := NewHost(HostParams{Mover: podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: testenv.NetNS(t)})})
+	host := NewHost(HostParams{Mover: links.New(slog.New(slog.DiscardHandler),
+		links.Config{HostNetNS: testenv.NetNS(t)})})
 	spy := &rebindSpy{}
 	config := types.DeviceConfig{Vlan: new(100)}
 	_, err := host.Rebind(t.Context(), &tables.DRAAllocation{PreparedDevice: spy, Config: config, IndexBeforeRebind: 7}, nil)
@@ -146,7 +147,7 @@ func TestReconnectSkipsUnchangedPods(t *testing.T) {
 		require.NoError(t, err)
 	}
 	txn.Commit()
-	host := NewHost(HostParams{Mover: podnet.New(log, podnet.Config{HostNetNS: node})})
+	host := NewHost(HostParams{Mover: links.New(log, links.Config{HostNetNS: node})})
 	e := &Executor{db: db, table: table, deps: Dependencies{Devices: host}}
 
 	e.omitUnchanged(t.Context(), pods)

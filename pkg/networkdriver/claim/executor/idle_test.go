@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -37,7 +37,7 @@ func (d idleDevices) Check(ctx context.Context, rows []*tables.DRAAllocation) []
 	return drifts
 }
 
-func (d idleDevices) Examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
+func (d idleDevices) Examine(ctx context.Context, rows []*tables.DRAAllocation) []drift.Finding {
 	return examineBy(ctx, d, rows)
 }
 

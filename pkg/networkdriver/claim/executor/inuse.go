@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -81,7 +81,7 @@ func (e *Executor) mayLeave(ctx context.Context, row *tables.DRAAllocation, sand
 			return err
 		}
 		seen, failure := e.deps.Links.Locate(ctx, "", row.PreparedDevice)
-		if failure == nil && seen.Place != podnet.Elsewhere {
+		if failure == nil && seen.Place != links.Elsewhere {
 			return nil
 		}
 		return errors.Join(err, failure)
@@ -97,7 +97,7 @@ func (e *Executor) mayLeave(ctx context.Context, row *tables.DRAAllocation, sand
 		if err != nil {
 			return fmt.Errorf("check whether it is in the pod's sandbox, which still runs: %w", err)
 		}
-		if seen.Place == podnet.InPod {
+		if seen.Place == links.InPod {
 			return errors.New("it is in the pod's sandbox, which still runs, and is released when the sandbox stops")
 		}
 	}

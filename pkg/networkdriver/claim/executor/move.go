@@ -13,7 +13,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -124,6 +124,6 @@ func isPodFault(err error) bool {
 	_, inStep := errors.AsType[addressStepError](err)
 	_, ofClock := errors.AsType[clockError](err)
 	_, intercepts := errors.AsType[device.InterceptError](err)
-	return inStep || ofClock || intercepts || errors.Is(err, podnet.ErrPodConflict) ||
+	return inStep || ofClock || intercepts || errors.Is(err, links.ErrPodConflict) ||
 		errors.Is(err, errNotTaken) || errors.Is(err, errSandboxedRuntime) || errors.Is(err, netpolicy.ErrOpenGuest)
 }

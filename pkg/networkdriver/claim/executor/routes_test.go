@@ -12,12 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/routing"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
+
 func TestRoutesThatFollowThePodAreNoWarning(t *testing.T) {
-	for cause, warns := range map[error]bool{podnet.ErrRoutesOutdated: false, nil: true} {
+	for cause, warns := range map[error]bool{routing.ErrRoutesOutdated: false, nil: true} {
 		var log strings.Builder
 		e := &Executor{log: slog.New(slog.NewTextHandler(&log, nil))}
 		repaired := false

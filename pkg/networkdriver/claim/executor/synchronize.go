@@ -14,7 +14,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -233,7 +233,7 @@ func (e *Executor) fail(rows []*tables.DRAAllocation, failure error) {
 // sandboxes, or in a namespace that the pod has moved it to. A physical device without a link is an error.
 func (e *Executor) locate(ctx context.Context, m *move, sandboxes []types.Sandbox) (inPlace bool, err error) {
 	dev := m.now.PreparedDevice
-	var seen podnet.Location
+	var seen links.Location
 	looked := false
 	for _, s := range sandboxes {
 		switch {
@@ -252,21 +252,21 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []types.Sandbo
 		if err != nil {
 			return false, err
 		}
-		if seen.Place == podnet.InPod && m.row.Attachment == nil && e.mayBeUnconfigured(m.row, s, seen) {
+		if seen.Place == links.InPod && m.row.Attachment == nil && e.mayBeUnconfigured(m.row, s, seen) {
 			looked = true
 			continue
 		}
-		if seen.Place == podnet.InPod && m.row.Progress.Incomplete {
+		if seen.Place == links.InPod && m.row.Progress.Incomplete {
 			return false, nil // a failed attach could not take the link out again
 		}
-		if seen.Place == podnet.InPod {
+		if seen.Place == links.InPod {
 			e.recordLink(m, s, seen.Attachment)
 			return true, nil
 		}
 		looked = true
 	}
 	switch {
-	case seen.Place == podnet.Elsewhere:
+	case seen.Place == links.Elsewhere:
 		if i := slices.IndexFunc(sandboxes, func(s types.Sandbox) bool { return movedByPod(s, m.row) }); i >= 0 {
 			m.now.Attachment = movedAttachment(sandboxes[i], m.row)
 			return true, nil
@@ -281,7 +281,7 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []types.Sandbo
 	if looked {
 		m.now.Advance(tables.MissPod)
 	}
-	if looked && seen.Place == podnet.Gone && dev.Link().Physical() {
+	if looked && seen.Place == links.Gone && dev.Link().Physical() {
 		return false, fmt.Errorf("the device is lost: %s", seen.Why)
 	}
 	return false, nil
@@ -291,7 +291,7 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []types.Sandbo
 // and adding its addresses or its RDMA device. An open gate proves that the attach had finished. A running container is
 // no proof, because it may not list the claim. Once the gate is open and the pod has containers, the pod may have
 // reconfigured the link.
-func (e *Executor) mayBeUnconfigured(row *tables.DRAAllocation, s types.Sandbox, seen podnet.Location) bool {
+func (e *Executor) mayBeUnconfigured(row *tables.DRAAllocation, s types.Sandbox, seen links.Location) bool {
 	if row.Config.Bond != nil && seen.NoMaster {
 		return true // the gate stays open while a member returns to its bond
 	}

@@ -7,11 +7,12 @@ import (
 	"cmp"
 
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/routing"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
+
 
 func (e *Executor) guestOf(row *tables.DRAAllocation) types.Guest {
 	switch vm := e.deps.VM(row.PodUID); {
@@ -69,7 +70,7 @@ func (e *Executor) notInherited(row *tables.DRAAllocation) string {
 // withheldRoute describes the default route of policy routing that a guest with the pod network does not get, or
 // returns "".
 func (e *Executor) withheldRoute(row *tables.DRAAllocation) string {
-	if e.guestOf(row) != types.GuestWithPodNetwork || !podnet.HasOnlyReplyRoute(row.Config) {
+	if e.guestOf(row) != types.GuestWithPodNetwork || !routing.HasOnlyReplyRoute(row.Config) {
 		return ""
 	}
 	return problem.Sprintf("network %s: the guest does not get the default route of policyRouting, which could "+

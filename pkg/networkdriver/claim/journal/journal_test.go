@@ -18,7 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -162,15 +162,16 @@ func TestPendingRenames(t *testing.T) {
 	dir := t.TempDir()
 	log := &testenv.LogBuffer{}
 	j := open(t, dir, "boot", slog.New(slog.NewTextHandler(log, nil)))
-	a := podnet.PendingRename{Device: "a", Link: nic.PCI("0000:03:00.1"), Name: "ens1f0v0", AltNames: []string{"enp3s0f0v0"}}
-	b := podnet.PendingRename{Device: "b", Link: nic.PCI("0000:03:00.2"), Name: "ens1f0v1", Done: true}
+	a := links.PendingRename{Device: "a", Link: nic.PCI("0000:03:00.1"), Name: "ens1f0v0",
+		AltNames: []string{"enp3s0f0v0"}}
+	b := links.PendingRename{Device: "b", Link: nic.PCI("0000:03:00.2"), Name: "ens1f0v1", Done: true}
 	require.NoError(t, j.SavePendingRename(a))
 	require.NoError(t, j.SavePendingRename(b))
 	renames, err := j.PendingRenames()
 	require.NoError(t, err)
-	require.Equal(t, []podnet.PendingRename{a, b}, renames)
+	require.Equal(t, []links.PendingRename{a, b}, renames)
 	require.Empty(t, open(t, dir, "boot", j.Logger).Entries(), "no entries")
-	for _, bad := range []podnet.PendingRename{{}, {Device: "../a", Link: a.Link, Name: "x"}, {Device: "a", Name: "x"}, {Device: "a", Link: a.Link, Name: "a/b"}} {
+	for _, bad := range []links.PendingRename{{}, {Device: "../a", Link: a.Link, Name: "x"}, {Device: "a", Name: "x"}, {Device: "a", Link: a.Link, Name: "a/b"}} {
 		require.Error(t, j.SavePendingRename(bad))
 	}
 
@@ -190,7 +191,8 @@ func TestPendingRenames(t *testing.T) {
 }
 
 func FuzzDecodeRename(f *testing.F) {
-	rename := podnet.PendingRename{Device: "a", Link: nic.PCI("0000:03:00.1"), Name: "eth1", AltNames: []string{"enp3s0"}}
+	rename := links.PendingRename{Device: "a", Link: nic.PCI("0000:03:00.1"), Name: "eth1",
+		AltNames: []string{"enp3s0"}}
 	valid, err := json.Marshal(renameFile{version, "boot", rename})
 	require.NoError(f, err)
 	f.Add(valid)

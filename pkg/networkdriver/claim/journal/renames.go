@@ -13,7 +13,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/statedir"
 	"github.com/cilium/networkdriver/pkg/strictjson"
@@ -24,14 +24,14 @@ const renameSuffix = ".names"
 // renameFile is the file of a device whose interface returned to the host network namespace, but could not get its
 // original names back.
 type renameFile struct {
-	Version int                  `json:"version"`
-	BootID  string               `json:"bootID"`
-	Rename  podnet.PendingRename `json:"debt"`
+	Version int                 `json:"version"`
+	BootID  string              `json:"bootID"`
+	Rename  links.PendingRename `json:"debt"`
 }
 
 // SavePendingRename stores the names that a device's interface still has to get back. There is one file per device,
 // which is valid until the node reboots.
-func (j *Journal) SavePendingRename(d podnet.PendingRename) error {
+func (j *Journal) SavePendingRename(d links.PendingRename) error {
 	data, err := json.Marshal(renameFile{version, j.BootID, d})
 	if err == nil {
 		_, err = decodeRename(data)
@@ -50,14 +50,14 @@ func (j *Journal) SavePendingRename(d podnet.PendingRename) error {
 
 // PendingRenames returns what [Journal.SavePendingRename] stored since the node booted. It skips an unreadable file
 // with a warning.
-func (j *Journal) PendingRenames() ([]podnet.PendingRename, error) {
+func (j *Journal) PendingRenames() ([]links.PendingRename, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	files, err := os.ReadDir(j.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("list the pending renames: %w", err)
 	}
-	var renames []podnet.PendingRename
+	var renames []links.PendingRename
 	for _, file := range files {
 		device, ok := strings.CutSuffix(file.Name(), renameSuffix)
 		if !ok {

@@ -34,7 +34,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/metadata"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -142,8 +142,9 @@ func lend(b *testing.B, configs ...types.DeviceConfig) *lending {
 	hostNetNS, err := executor.HostNetNS()
 	require.NoError(b, err)
 	kernel := executor.NewHost(executor.HostParams{
-		Mover: podnet.New(log, podnet.Config{HostNetNS: hostPath}), Announcer: podnet.NewAnnouncer(log), HostNetNS: hostNetNS,
-		Checkers: map[types.DeviceManagerType]executor.DriftChecker{types.DeviceManagerTypeSRIOV: checker{hostPath, parent}},
+		Mover: links.New(log, links.Config{HostNetNS: hostPath}), Announcer: links.NewAnnouncer(log),
+		HostNetNS: hostNetNS,
+		Checkers:  map[types.DeviceManagerType]executor.DriftChecker{types.DeviceManagerTypeSRIOV: checker{hostPath, parent}},
 	})
 	deps := claimtest.NewNode(b).ExecutorDependencies()
 	deps.Links = kernel

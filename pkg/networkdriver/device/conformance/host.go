@@ -35,7 +35,7 @@ type Kernel interface {
 	Connect(ns *netnamespace.Namespace, from, to *netlink.LinkAttrs, filter net.HardwareAddr) (Connection, error)
 }
 
-// Mover is the part of podnet.Mover that a [Host] uses.
+// Mover is the part of links.Mover that a [Host] uses.
 type Mover interface {
 	HostIndex(ctx context.Context, dev types.Device) (int, error)
 	Attach(

@@ -17,7 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/nicowner"
@@ -46,7 +46,7 @@ func BenchmarkLabAttach(b *testing.B) {
 	pod, err := netnamespace.Open(testenv.NetNS(b))
 	require.NoError(b, err)
 	defer pod.Close()
-	mover := podnet.New(log, podnet.Config{})
+	mover := links.New(log, links.Config{})
 	home := func() { require.NoError(b, mover.Detach(ctx, pod.Path, dev)) }
 
 	testenv.Ratio(b, func() func() {

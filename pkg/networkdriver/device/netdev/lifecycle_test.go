@@ -17,7 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -130,7 +130,7 @@ func TestLife(t *testing.T) {
 	require.ErrorContains(t, err, "it carries a default route")
 	require.NoError(t, n.RouteDel(needed))
 	pod := testenv.NetNS(t)
-	mover := podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: n.path, Sysfs: t.TempDir()})
+	mover := links.New(slog.New(slog.DiscardHandler), links.Config{HostNetNS: n.path, Sysfs: t.TempDir()})
 	att, err := mover.Attach(t.Context(), pod, prepared, 0, cfg)
 	require.NoError(t, err)
 	require.Equal(t, "net1", att.IfName)
@@ -241,7 +241,7 @@ func TestRoutesComeBack(t *testing.T) {
 			prepared, err := devicetest.From(n.nic.Setup(t.Context(), cfg))
 			require.NoError(t, err)
 			pod := testenv.NetNS(t)
-			mover := podnet.New(n.log, podnet.Config{HostNetNS: n.path, Sysfs: t.TempDir()})
+			mover := links.New(n.log, links.Config{HostNetNS: n.path, Sysfs: t.TempDir()})
 			_, err = mover.Attach(t.Context(), pod, prepared, 0, cfg)
 			require.NoError(t, err)
 			require.NoError(t, mover.Detach(t.Context(), pod, prepared))

@@ -4,7 +4,7 @@
 // Package netdev manages physical NICs: the interfaces of PCI functions, such as a port of a card or the virtio NIC of
 // a virtual machine. It publishes the NICs that the node does not use and that have no VFs.
 //
-// A NIC is identified by its PCI address, and moves into a pod unchanged. When it returns, package podnet restores the
+// A NIC is identified by its PCI address, and moves into a pod unchanged. When it returns, package links restores the
 // interface, and this package restores its ethtool settings and the configuration that the kernel dropped (package
 // linkconfig). A NIC with configuration that cannot be restored is not published.
 //

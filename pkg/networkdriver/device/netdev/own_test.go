@@ -32,7 +32,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -49,7 +49,7 @@ type realHost struct {
 	*Manager
 	t        *testing.T
 	path     string
-	mover    *podnet.Mover
+	mover    *links.Mover
 	warnings *bytes.Buffer
 }
 
@@ -68,7 +68,7 @@ func newRealHost(t *testing.T) *realHost {
 	h.readHost = h.readHostNetwork
 	h.isHardware = isRail
 	h.node.NetSysctls = netSysctls
-	h.mover = podnet.New(h.log, podnet.Config{HostNetNS: h.path, Sysfs: t.TempDir()})
+	h.mover = links.New(h.log, links.Config{HostNetNS: h.path, Sysfs: t.TempDir()})
 	return h
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
@@ -32,7 +32,7 @@ func BenchmarkLabAttach(b *testing.B) {
 	pod, err := netnamespace.Open(testenv.NetNS(b))
 	require.NoError(b, err)
 	defer pod.Close()
-	mover := podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns})
+	mover := links.New(h.k.log, links.Config{HostNetNS: h.k.netns})
 	home := func() { require.NoError(b, mover.Detach(ctx, pod.Path, dev)) }
 
 	attach := func() func() {

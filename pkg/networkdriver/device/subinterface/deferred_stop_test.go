@@ -14,14 +14,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 // CRI-O removes the path of a pod's namespace before it reports the stop. The test holds a namespace with a matching
 // link, which only a search of the whole node finds.
 func TestStopSearchesOnlyIfTheNamespaceSurvives(t *testing.T) {
-	for survives, want := range map[bool]podnet.Place{true: podnet.Gone, false: podnet.InPod} {
+	for survives, want := range map[bool]links.Place{true: links.Gone, false: links.InPod} {
 		t.Run(fmt.Sprint(survives), func(t *testing.T) {
 			p := deferredPod(t, network(0, 0))
 			mover := p.h.mover()
@@ -66,7 +66,7 @@ func TestStopDoesNotReadThePodsOtherLinks(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		require.NoError(t, mover.Detach(t.Context(), netns, p.Device))
 		runtime.ReadMemStats(&after)
-		require.Equal(t, podnet.Gone, p.place(netns))
+		require.Equal(t, links.Gone, p.place(netns))
 		return after.Mallocs - before.Mallocs
 	}
 	require.Less(t, allocations(100), 2*allocations(1))

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -59,7 +59,7 @@ func (p *pod) restart() {
 	p.Device = dev
 }
 
-func (p *pod) place(netns string) podnet.Place {
+func (p *pod) place(netns string) links.Place {
 	seen, err := p.h.mover().Locate(p.h.t.Context(), netns, p.Device)
 	require.NoError(p.h.t, err)
 	return seen.Place
@@ -86,7 +86,7 @@ func TestDeferredLifeCycle(t *testing.T) {
 				require.NoError(t, p.attachTo(netns))
 				require.Equal(t, l.Index, p.Attachment.IfIndex, "a repeated attach keeps the link")
 				require.NoError(t, h.mover().Detach(t.Context(), netns, p.Device))
-				require.Equal(t, podnet.Gone, p.place(netns))
+				require.Equal(t, links.Gone, p.place(netns))
 				require.Equal(t, prepared, h.names())
 			}
 			p.stop()
@@ -102,7 +102,7 @@ func TestDeferredPathIsChecked(t *testing.T) {
 	require.ErrorContains(t, p.drift(), "has MTU 1300")
 	require.Len(t, p.health(), 1)
 	netns := p.h.newNamespace()
-	require.ErrorIs(t, p.attachTo(netns), podnet.ErrLinkGone)
+	require.ErrorIs(t, p.attachTo(netns), links.ErrLinkGone)
 	require.ErrorContains(t, p.prepareAgain(), "has MTU 1300")
 	p.h.setMTU("nic0", 1500)
 	require.NoError(t, p.attachTo(netns))
@@ -113,7 +113,7 @@ func TestDeferredCreationFails(t *testing.T) {
 	p := deferredPod(t, network(0, 0))
 	remove := p.h.addForeign(&netlink.Macvlan{LinkAttrs: p.h.on("nic0", "other"), Mode: netlink.MACVLAN_MODE_PASSTHRU})
 	netns := p.h.newNamespace()
-	require.ErrorIs(t, p.attachTo(netns), podnet.ErrLinkGone)
+	require.ErrorIs(t, p.attachTo(netns), links.ErrLinkGone)
 	require.ErrorContains(t, p.prepareAgain(), "macvlan mode passthru")
 	remove()
 	require.NoError(t, p.prepareAgain())
@@ -124,9 +124,9 @@ func TestDeferredAttachIsUndone(t *testing.T) {
 	p := deferredPod(t, network(0, 0))
 	netns := p.h.newNamespace()
 	testenv.IP(t, netns, "link add net1 type veth peer name peer")
-	var taken *podnet.NameTakenError
+	var taken *links.NameTakenError
 	require.ErrorAs(t, p.attachTo(netns), &taken)
-	require.Equal(t, podnet.Gone, p.place(netns))
+	require.Equal(t, links.Gone, p.place(netns))
 	testenv.IP(t, netns, "link delete net1")
 	require.NoError(t, p.attachTo(netns))
 }
@@ -140,10 +140,10 @@ func TestDeferredAfterCrash(t *testing.T) {
 	defer inPod.Close()
 	created, err := device.Deferred(p.Device).CreateIn(inPod, p.Config)
 	require.NoError(t, err)
-	require.Equal(t, podnet.Gone, p.place(netns), "the link lacks its settings, and must not pass for attached")
+	require.Equal(t, links.Gone, p.place(netns), "the link lacks its settings, and must not pass for attached")
 
 	p.restart()
-	require.ErrorIs(t, p.attachTo(netns), podnet.ErrLinkGone)
+	require.ErrorIs(t, p.attachTo(netns), links.ErrLinkGone)
 	require.NoError(t, p.prepareAgain())
 	require.NoError(t, p.attachTo(netns))
 	leftover, err := inPod.ByName(created.Attrs().Name)
@@ -184,7 +184,7 @@ func TestDeferredLinkOnHost(t *testing.T) {
 				ID: p.Device.Link(), Want: p.Device.HostState(), Named: []string{p.Attachment.NetNS},
 			})
 			require.NoError(t, err)
-			require.Equal(t, podnet.OnHost, p.place(""))
+			require.Equal(t, links.OnHost, p.place(""))
 
 			p.restart()
 			if next == "attach" {

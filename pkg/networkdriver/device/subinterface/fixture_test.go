@@ -16,7 +16,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
@@ -147,8 +147,8 @@ func (h *host) run(name, mode string, cfg types.DeviceConfig) *pod {
 	return p
 }
 
-func (h *host) mover() *podnet.Mover {
-	return podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns, Sysfs: h.k.sysfs, NetSysctls: "/proc/sys/net"})
+func (h *host) mover() *links.Mover {
+	return links.New(h.k.log, links.Config{HostNetNS: h.k.netns, Sysfs: h.k.sysfs, NetSysctls: "/proc/sys/net"})
 }
 
 func (p *pod) stop() {

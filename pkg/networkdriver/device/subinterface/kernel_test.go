@@ -17,7 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
@@ -305,7 +305,7 @@ func TestSmallerMTU(t *testing.T) {
 	dev, err := devicetest.From(h.share("bridge", "one", "1").Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	pod := testenv.NetNS(t)
-	mover := podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns, Sysfs: h.k.sysfs})
+	mover := links.New(h.k.log, links.Config{HostNetNS: h.k.netns, Sysfs: h.k.sysfs})
 	_, err = mover.Attach(t.Context(), pod, dev, 0, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
 	nic, err := h.LinkByName("nic0")

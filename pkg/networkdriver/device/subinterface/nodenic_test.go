@@ -20,7 +20,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -152,13 +153,13 @@ func TestNodeGetsAddressOfPod(t *testing.T) {
 	waiting.attachment = nil
 	check := (*observed).checkInterception
 	defer h.k.state.guard.forget(running.name)
-	survey := &podnet.Survey{}
-	mover := podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns})
+	survey := &drift.Survey{}
+	mover := links.New(h.k.log, links.Config{HostNetNS: h.k.netns})
 	defer survey.Listen(mover)()
 	running.kernel.node = &types.Node{LastChange: survey.LastChange}
 	p.Attachment.IfIndex = running.own.Attrs().Index
-	subject := podnet.Subject{Prepared: types.Prepared{Device: vethDevice{}, Attachment: p.Attachment}}
-	require.True(t, survey.Examine(mover, []podnet.Subject{subject})[0].InPod) // The pod now sends its events.
+	subject := drift.Subject{Prepared: types.Prepared{Device: vethDevice{}, Attachment: p.Attachment}}
+	require.True(t, survey.Examine(mover, []drift.Subject{subject})[0].InPod) // The pod now sends its events.
 	require.False(t, running.IsOnNodeNIC())
 	for change, want := range map[string]string{
 		"address %s 192.0.2.50/32 dev switch": "is the node's own",

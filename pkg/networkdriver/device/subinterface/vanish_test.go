@@ -20,7 +20,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicehealth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicehealth/counters"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -66,7 +67,7 @@ func (p *pod) linkReaders(manager device.Manager) map[string]func(context.Contex
 		"drift":  func(ctx context.Context) error { return manager.Check(ctx, all)[0] },
 		"routes": func(context.Context) error { return mover.RouteDrift(p.Device, a) },
 		"survey": func(context.Context) error {
-			return new(podnet.Survey).Examine(mover, []podnet.Subject{{Prepared: all[0], IsConfigured: true}})[0].Drift
+			return new(drift.Survey).Examine(mover, []drift.Subject{{Prepared: all[0], IsConfigured: true}})[0].Drift
 		},
 		"location": func(ctx context.Context) error { return failure(mover.Locate(ctx, a.NetNS, p.Device)) },
 		"failover": func(context.Context) error { return failure(mover.SteerBond([]*types.Attachment{a}, nil)) },
@@ -131,7 +132,7 @@ func TestWhateverVanishesUnderPod(t *testing.T) {
 				}
 				seen, err := p.h.mover().Locate(t.Context(), netns, p.Device)
 				require.NoError(t, err)
-				require.Equal(t, hasLink, seen.Place == podnet.InPod)
+				require.Equal(t, hasLink, seen.Place == links.InPod)
 				p.stop()
 				if gone == "namespace" {
 					require.NoError(t, os.WriteFile(netns, nil, 0o600)) // for the clean-up of the namespace

@@ -25,7 +25,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/footprint"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/xdpguard"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -127,7 +127,7 @@ func newNode(p Params) (*node, error) {
 		n.managers = append(n.managers, newManager(nil))
 	}
 	n.host = executor.NewHost(executor.HostParams{
-		Mover:        podnet.New(p.Logger, podnet.Config{Sysfs: p.Sysfs, NetSysctls: p.NetSysctls, Renames: n.journal}),
+		Mover:        links.New(p.Logger, links.Config{Sysfs: p.Sysfs, NetSysctls: p.NetSysctls, Renames: n.journal}),
 		RebindReason: p.RebindReason, Owners: p.Owners,
 	})
 	return n, nil

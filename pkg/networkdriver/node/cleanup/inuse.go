@@ -15,7 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -46,7 +46,7 @@ func (n *node) checkNoPod(ctx context.Context, rows []*tables.DRAAllocation) err
 	var errs []error
 	for _, row := range rows {
 		seen, err := n.host.Locate(ctx, "", row.PreparedDevice)
-		if seen.Place == podnet.Elsewhere || hasPod(cgroups, row.PodUID) {
+		if seen.Place == links.Elsewhere || hasPod(cgroups, row.PodUID) {
 			err = problem.Errorf("pod %s still holds device %s", row.Pod(), row.DeviceName).Fix("delete the pod")
 		}
 		errs = append(errs, err)

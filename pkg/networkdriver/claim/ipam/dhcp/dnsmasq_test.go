@@ -16,8 +16,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/packet"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
@@ -58,7 +58,7 @@ func TestLeaseFromDnsmasq(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	clusterCIDRs := []netip.Prefix{netip.MustParsePrefix("172.20.0.0/16")}
 	client := NewClient(log, clusterCIDRs)
-	mover := podnet.New(log, podnet.Config{})
+	mover := links.New(log, links.Config{})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	row := newRow(true)

@@ -16,7 +16,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt/kubevirttest"
 	"github.com/cilium/networkdriver/pkg/kernel/bridgeport"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
@@ -43,7 +43,7 @@ func TestLeaseOfBridgedGuest(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	row := newRow(true)
-	mover := podnet.New(log, podnet.Config{})
+	mover := links.New(log, links.Config{})
 	row.Attachment.NetNS = pod
 	row.Attachment.IfIndex = link.Attrs().Index
 	lease, err := NewClient(log, nil).Acquire(ctx, row)

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
@@ -25,7 +25,7 @@ func TestDnsmasqResolvesHostname(t *testing.T) {
 	pod, peer := testenv.Segment(t)
 	log := slog.New(slog.DiscardHandler)
 	client := NewClient(log, nil)
-	mover := podnet.New(log, podnet.Config{})
+	mover := links.New(log, links.Config{})
 	row := newRow(false)
 	client.Hostnames = func(kubetypes.UID) string { return "media" }
 	row.PodName = "media-7d9f"

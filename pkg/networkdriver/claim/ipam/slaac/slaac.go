@@ -2,7 +2,7 @@
 // Copyright Authors of the Cilium Network Driver
 
 // Package slaac waits until the kernel has made an interface's IPv6 addresses from router advertisements. Package
-// podnet turns that on, and the kernel keeps the addresses up to date, also while the agent is down.
+// links turns that on, and the kernel keeps the addresses up to date, also while the agent is down.
 package slaac
 
 import (

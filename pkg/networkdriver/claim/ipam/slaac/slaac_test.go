@@ -16,14 +16,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/packet"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
-func newStep() Step { return Step{slog.Default(), podnet.New(slog.Default(), podnet.Config{})} }
+func newStep() Step { return Step{slog.Default(), links.New(slog.Default(), links.Config{})} }
 
 func rowIn(pod string) *tables.DRAAllocation {
 	return &tables.DRAAllocation{

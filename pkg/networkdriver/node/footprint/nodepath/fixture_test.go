@@ -20,7 +20,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -131,9 +131,9 @@ func (fakeDevice) Lower(h *rtlink.Conn, _ *types.Attachment) (netlink.Link, erro
 	return h.ByIndex(100)
 }
 
-func (s *site) mover() *podnet.Mover {
-	return podnet.New(s.reconciler.Logger,
-		podnet.Config{HostNetNS: s.node, Sysfs: s.TempDir(), NetSysctls: "/proc/sys/net"})
+func (s *site) mover() *links.Mover {
+	return links.New(s.reconciler.Logger,
+		links.Config{HostNetNS: s.node, Sysfs: s.TempDir(), NetSysctls: "/proc/sys/net"})
 }
 
 // newPod attaches a subinterface as the agent does.

@@ -122,7 +122,7 @@ func (r *Reconciler) setSysctls(s *segment) error {
 	}
 	for _, c := range []struct{ family, name, value string }{
 		{"ipv4", "rp_filter", "1"}, {"ipv4", "src_valid_mark", "1"},
-		// The link never answers. Package podnet reads this, and keeps the pod's own connections to the node on eth0.
+		// The link never answers. Package routing reads this, and keeps the pod's own connections to the node on eth0.
 		{"ipv4", "arp_ignore", "8"},
 		{"ipv6", "accept_ra", "0"}, {"ipv6", "addr_gen_mode", "1"}, {"ipv6", "disable_ipv6", disableIPv6},
 	} {

@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables/podinterface"
@@ -34,7 +34,7 @@ var (
 )
 
 // TestOrdinarySockets checks that TCP, UDP, ping and multicast work with the rules wherever they work without them. A
-// seed chooses the pod's networks. Each has a client, and a router connects them. Package podnet attaches the devices,
+// seed chooses the pod's networks. Each has a client, and a router connects them. Package links attaches the devices,
 // and the leases are made up.
 func TestOrdinarySockets(t *testing.T) {
 	testenv.Privileged(t)
@@ -67,7 +67,7 @@ func TestOrdinarySockets(t *testing.T) {
 type site struct {
 	t         *testing.T
 	random    *rand.Rand
-	mover     *podnet.Mover
+	mover     *links.Mover
 	node, pod string
 	router    string
 	clients   []string
@@ -99,7 +99,7 @@ func newSite(t *testing.T, seed uint64) *site {
 	s.node = s.namespace()
 	s.router = s.namespace("ipv4/ip_forward=1", "ipv6/conf/all/forwarding=1")
 	s.pod = s.namespace(oneOf(s, nil, nil, nil, []string{"ipv6/conf/default/use_tempaddr=2"})...)
-	s.mover = podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: s.node, Sysfs: t.TempDir()})
+	s.mover = links.New(slog.New(slog.DiscardHandler), links.Config{HostNetNS: s.node, Sysfs: t.TempDir()})
 	testenv.IP(t, s.node, "link add name pod up type veth peer name eth0 netns "+s.pod)
 	testenv.IP(t, s.pod, "link set eth0 up", "address add 10.244.0.5/24 dev eth0", "address add fd00:244::5/64 dev eth0",
 		"route add default via 10.244.0.1")
