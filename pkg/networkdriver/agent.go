@@ -30,7 +30,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/guids"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/discovery"
@@ -100,7 +99,7 @@ type agent struct {
 	bootID    string
 	hostNetNS os.FileInfo
 	networks  *ipam.Client
-	guids     guids.Blocks
+	guids     ipam.GUIDBlocks
 	policyAPI dynamic.Interface
 	metrics   *metrics
 	// rules probes the kernel when it is first called.
@@ -187,7 +186,7 @@ func newAgent(p Params) (_ *agent, err error) {
 	if err != nil {
 		return nil, err
 	}
-	a.guids, err = guids.New(protected, flags.NodeName)
+	a.guids, err = ipam.NewGUIDBlocks(protected, flags.NodeName)
 	if err != nil {
 		return nil, err
 	}

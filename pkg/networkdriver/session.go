@@ -49,7 +49,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/antispoof"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/bandwidth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/drops"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/live"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/policy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/xdpguard"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/ptp"
@@ -85,7 +84,7 @@ type session struct {
 	announcer *links.Announcer
 	writer    *claimstatus.Writer
 	rules     []podtraffic.Rule
-	live      *live.Networks
+	live      *podtraffic.LiveNetworks
 	enforcer  *policy.Enforcer
 	spoofing  *antispoof.Filter
 	xdp       *xdpguard.Guard
@@ -242,7 +241,7 @@ func (s *session) buildRules() {
 	a := s.agent
 	kernel := s.agent.rules()
 	rows := func() []*tables.DRAAllocation { return statedb.Collect(a.Allocations.All(a.DB.ReadTxn())) }
-	s.live = &live.Networks{API: a.networks, Changed: s.changes.Add}
+	s.live = &podtraffic.LiveNetworks{API: a.networks, Changed: s.changes.Add}
 	s.Bandwidth = bandwidth.New(bandwidth.Params{
 		Logger: s.log, Networks: s.live, Rows: rows, Changed: s.changes.Add,
 		Remark: func(ctx context.Context, row *tables.DRAAllocation, reason, message string) error {

@@ -8,7 +8,7 @@
 // These files decide:
 //
 //   - survey.go: which pods a scan enters, and what it reports for each device. Start here.
-//   - events.go: whether a pod has changed since it was last read, by the kernel's events.
+//   - events.go: whether a pod has changed since it was last read, by the events of eventsocket.go.
 //   - losses.go: whether a lost address or route is restored or only reported. linkstate.go shows whether the link
 //     was down, and shortfall.go words the report.
 //   - podreads.go and crowded.go: the limits that keep one pod from holding up the scan.

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/kernel/nsevents"
 	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 )
@@ -33,7 +32,7 @@ type podEvents struct {
 	mu sync.Mutex // guards all fields; no call under it waits
 	// mover is nil unless events are wanted.
 	mover    *links.Mover
-	socket   *nsevents.Socket
+	socket   *eventSocket
 	problems logging.Problems[string]
 	// left is how many events may be read before the next scan.
 	left int
@@ -93,7 +92,7 @@ func (e *podEvents) renew() {
 	if err == nil {
 		defer host.Close()
 		err = host.Do(func() (err error) {
-			e.socket, err = nsevents.Open()
+			e.socket, err = openEventSocket()
 			return err
 		})
 	}
@@ -120,7 +119,7 @@ func (e *podEvents) renew() {
 // flood costs nothing.
 func (e *podEvents) read() {
 	for at := e.tick(); e.socket != nil; e.left-- {
-		event, found, err := e.socket.Next()
+		change, found, err := e.socket.Next()
 		if found && e.left == 0 {
 			err = errFlood
 		}
@@ -131,15 +130,15 @@ func (e *podEvents) read() {
 		if !found {
 			return
 		}
-		e.changed[event.Namespace] = at
-		if event.IsAddress {
+		e.changed[change.Namespace] = at
+		if change.IsAddress {
 			e.addresses = at
 		}
-		if !e.followed[event.Namespace] {
+		if !e.followed[change.Namespace] {
 			e.elsewhere = at
 		}
-		if event.WentDown != 0 {
-			e.wentDown[linkInNamespace{event.Namespace, event.WentDown}] = at
+		if change.WentDown != 0 {
+			e.wentDown[linkInNamespace{change.Namespace, change.WentDown}] = at
 		}
 	}
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/pkg/kernel/nsevents"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/routing"
@@ -49,7 +48,7 @@ func (f *lanFixture) flood() {
 
 func TestSurveyEntersOnlyChangedPods(t *testing.T) {
 	f := setupLAN(t)
-	socket, err := nsevents.Open()
+	socket, err := openEventSocket()
 	require.NoError(t, err)
 	socket.Close()
 	f.attach("macvlan", podtest.WithAddresses(false))

@@ -16,7 +16,7 @@
 //   - attach.go: the move into a pod, and the order of the steps after it. Start here.
 //   - detach.go: the return to the host. rename.go restores the names that were taken there in the meantime.
 //   - deferred.go: a link that is created inside its pod. rdma.go: the RDMA device that moves with a link.
-//   - link.go and tune.go: the settings of a link and of its card.
+//   - link.go, offload.go and tune.go: the settings of a link and of its card.
 //   - sysctl.go: the sysctls of an interface. sysctl_defaults.go, feeds.go and slaac.go add those that nobody has set,
 //     and sysctl_all.go makes them take effect.
 //   - bond.go and vrf.go: the masters that links join, through master.go. steer.go chooses a bond's members.

@@ -15,7 +15,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/routing"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/nic/offload"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -40,7 +39,7 @@ func (m *Mover) applyLinkSettings(pod *nic.Place, link netlink.Link, s types.Lin
 			problem.Errorf("set the network's GSO and GRO sizes on interface %s: %w", attrs.Name, err).
 				Fix("lower them, or remove those that the NIC or the kernel does not support"))
 	}
-	if err := offload.Set(pod, attrs.Name, s.Features); err != nil {
+	if err := setFeatures(pod, attrs.Name, s.Features); err != nil {
 		return routing.PodConflict(
 			fmt.Errorf("set the network's interface.features on interface %s: %w", attrs.Name, err))
 	}

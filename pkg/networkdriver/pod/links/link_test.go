@@ -20,7 +20,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/nic/offload"
 )
 
 func withLink(link types.LinkSettings) types.DeviceConfig {
@@ -168,7 +167,7 @@ func TestLinkSettings(t *testing.T) {
 		require.NoError(t, conn.Ethtool("net1", request))
 		require.Equal(t, want, request[4], "command %#x", command)
 	}
-	require.ErrorContains(t, offload.Set(conn, "net1", map[string]bool{"tx-tcp-segmentation": true}),
+	require.ErrorContains(t, setFeatures(conn, "net1", map[string]bool{"tx-tcp-segmentation": true}),
 		"depends on another feature")
 
 	require.NoError(t, f.Detach(f.ctx, f.pod.Path, dev))

@@ -5,9 +5,10 @@
 // below this directory are about a pod's traffic:
 //
 //   - policy, antispoof and bandwidth are the rules.
-//   - live tells a rule that a setting of its network has changed.
 //   - firewall and xdpguard change the kernel for them.
 //   - drops and tap report what happens to the pod's frames.
+//
+// [LiveNetworks] tells a rule that a setting of its network has changed.
 //
 // The executor applies the rules at each [Moment] in the order of their list, except at [Changed], where each rule has
 // its own schedule. A failure during an attach fails the attach, in the stage "policy" unless the error names another.

@@ -20,7 +20,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/dhcp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/live"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/forge"
@@ -250,7 +249,7 @@ func TestLimitAcrossReleases(t *testing.T) {
 		"tc filter add dev net1 ingress prio 28260 u32 match u32 0 0 action mirred egress redirect dev " + ifb)
 	pod.row.Config.Joined.Bandwidth = types.Bandwidth{Egress: 2 * mega, Ingress: 2 * mega}
 	l := New(Params{
-		Logger: quiet, Networks: &live.Networks{}, Changed: func(string) {},
+		Logger: quiet, Networks: &podtraffic.LiveNetworks{}, Changed: func(string) {},
 		Rows: func() []*tables.DRAAllocation { return []*tables.DRAAllocation{pod.row} },
 	})
 	upgrade := func() {

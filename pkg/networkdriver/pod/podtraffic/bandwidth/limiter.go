@@ -21,8 +21,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/devicefit"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/firewall"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/live"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -36,7 +36,7 @@ const recheckInterval = time.Minute
 // Params are the dependencies of a [Limiter].
 type Params struct {
 	Logger   *slog.Logger
-	Networks *live.Networks
+	Networks *podtraffic.LiveNetworks
 	// Rows returns all prepared devices.
 	Rows func() []*tables.DRAAllocation
 	// Changed reports that interfaces in a namespace may be [Limiter.Outdated].

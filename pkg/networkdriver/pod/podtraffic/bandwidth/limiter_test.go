@@ -16,7 +16,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/live"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -50,8 +49,8 @@ func inPod(row *tables.DRAAllocation) podtraffic.Target {
 }
 
 // newLimiter returns a limiter on a kernel with all modules.
-func newLimiter(api live.API) *Limiter {
-	l := New(Params{Logger: quiet, Networks: &live.Networks{API: api, Changed: func(string) {}}})
+func newLimiter(api podtraffic.NetworkReader) *Limiter {
+	l := New(Params{Logger: quiet, Networks: &podtraffic.LiveNetworks{API: api, Changed: func(string) {}}})
 	l.try = func(types.Bandwidth) error { return nil }
 	return l
 }

@@ -23,7 +23,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/drops"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/firewall"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/live"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -301,7 +300,7 @@ func TestDriftIsFoundAndRepaired(t *testing.T) {
 	ifb := targetOf(pod.podInterface()).ifbName()
 	var changed []string
 	l := New(Params{
-		Logger: quiet, Networks: &live.Networks{},
+		Logger: quiet, Networks: &podtraffic.LiveNetworks{},
 		Rows:    func() []*tables.DRAAllocation { return []*tables.DRAAllocation{pod.row} },
 		Changed: func(namespace string) { changed = append(changed, namespace) },
 	})

@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-// Package nsevents receives the changes of links, addresses, routes and rules in all network namespaces through one
-// socket. A namespace sends them only once the socket's namespace has an ID for it. The socket keeps no other namespace
-// alive.
-package nsevents
+package drift
 
 import (
 	"encoding/binary"
@@ -17,14 +14,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 )
 
-// queueSize limits the kernel's memory for unread events. The kernel doubles it, which is enough for some thousands.
-const queueSize = 2 << 20
+// eventQueueSize limits the kernel's memory for unread events. The kernel doubles it, which is enough for some
+// thousands.
+const eventQueueSize = 2 << 20
 
-// own stands for the socket's namespace, in place of an ID.
-const own = -1
+// ownNamespace stands for the socket's namespace, in place of an ID.
+const ownNamespace = -1
 
-// Event is one change.
-type Event struct {
+// event is one change.
+type event struct {
 	// Namespace is the ID of the namespace that has changed or was deleted. It is negative for the socket's own
 	// namespace, unless that has an ID for itself.
 	Namespace int
@@ -34,15 +32,20 @@ type Event struct {
 	WentDown int
 }
 
-// Socket queues events in the kernel until they are read, so an event wakes nobody. It is not safe for concurrent use.
-type Socket struct {
+// eventSocket receives the changes of links, addresses, routes and rules in all network namespaces. A namespace sends
+// them only once the socket's namespace has an ID for it. The socket keeps no other namespace alive.
+//
+// The kernel queues the events until they are read, so an event wakes nobody. The socket is not safe for concurrent
+// use.
+type eventSocket struct {
 	fd int
 	// The start of a message is enough, and the kernel drops the rest.
 	message, control [64]byte
 }
 
-// Open subscribes in the calling thread's namespace. The error wraps EPERM without the capability NET_BROADCAST.
-func Open() (*Socket, error) {
+// openEventSocket subscribes in the calling thread's namespace. The error wraps EPERM without the capability
+// NET_BROADCAST.
+func openEventSocket() (*eventSocket, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, fmt.Errorf("open an rtnetlink socket: %w", err)
@@ -55,8 +58,8 @@ func Open() (*Socket, error) {
 	}
 	set(unix.SOL_NETLINK, unix.NETLINK_LISTEN_ALL_NSID, 1)
 	// In a user namespace, the queue cannot exceed net.core.rmem_max. A shorter one only loses events sooner.
-	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, queueSize) != nil {
-		set(unix.SOL_SOCKET, unix.SO_RCVBUF, queueSize)
+	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, eventQueueSize) != nil {
+		set(unix.SOL_SOCKET, unix.SO_RCVBUF, eventQueueSize)
 	}
 	for _, group := range []int{
 		unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV4_ROUTE,
@@ -70,22 +73,22 @@ func Open() (*Socket, error) {
 		_ = unix.Close(fd)
 		return nil, fmt.Errorf("subscribe to the events of all network namespaces: %w", err)
 	}
-	return &Socket{fd: fd}, nil
+	return &eventSocket{fd: fd}, nil
 }
 
 // Close drops the unread events.
-func (s *Socket) Close() { _ = unix.Close(s.fd) }
+func (s *eventSocket) Close() { _ = unix.Close(s.fd) }
 
 // Next returns the oldest unread event, if there is one. After an error, events are lost.
-func (s *Socket) Next() (_ Event, found bool, _ error) {
+func (s *eventSocket) Next() (_ event, found bool, _ error) {
 	size, controlSize, _, _, err := unix.Recvmsg(s.fd, s.message[:], s.control[:], 0)
 	if errors.Is(err, unix.EAGAIN) {
-		return Event{}, false, nil
+		return event{}, false, nil
 	}
 	if err != nil {
-		return Event{}, false, fmt.Errorf("read the events of network namespaces: %w", err)
+		return event{}, false, fmt.Errorf("read the events of network namespaces: %w", err)
 	}
-	e := Event{Namespace: own}
+	e := event{Namespace: ownNamespace}
 	if controlSize >= unix.CmsgLen(4) { // The socket has asked for no other control message.
 		e.Namespace = signed(s.control[unix.CmsgLen(0):])
 	}

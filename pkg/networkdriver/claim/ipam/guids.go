@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-// Package guids reserves blocks of InfiniBand GUIDs. A block is an object that Create makes unique, so agents need
-// neither a watch nor the operator.
-package guids
+package ipam
 
 import (
 	"context"
@@ -24,31 +22,33 @@ import (
 )
 
 const (
-	// blindTries is how many blocks are tried before those of all nodes are listed. Only a crowded range needs the list.
-	blindTries = 8
-	// timeout is shorter than the time after which the PF's driver would be blamed for the wait.
-	timeout = 30 * time.Second
+	// blindGUIDTries is how many blocks are tried before those of all nodes are listed. Only a crowded range needs the
+	// list.
+	blindGUIDTries = 8
+	// guidTimeout is shorter than the time after which the PF's driver would be blamed for the wait.
+	guidTimeout = 30 * time.Second
 )
 
-// Blocks reserves the blocks of one node.
-type Blocks struct {
+// GUIDBlocks reserves the blocks of InfiniBand GUIDs of one node. A block is an object that Create makes unique, so
+// agents need neither a watch nor the operator.
+type GUIDBlocks struct {
 	client rest.Interface
 	node   string
 }
 
-// New returns the blocks of a node. It sends no request.
-func New(config *rest.Config, node string) (Blocks, error) {
+// NewGUIDBlocks returns the blocks of a node. It sends no request.
+func NewGUIDBlocks(config *rest.Config, node string) (GUIDBlocks, error) {
 	custom, _, err := client.NewCustom(config)
-	return Blocks{custom, node}, err
+	return GUIDBlocks{custom, node}, err
 }
 
 // Reserve implements [types.Node.ReserveGUIDs].
-func (b Blocks) Reserve(ctx context.Context, from v2alpha1.GUIDRange, pfAddr string, firstVF int) (uint64, error) {
+func (b GUIDBlocks) Reserve(ctx context.Context, from v2alpha1.GUIDRange, pfAddr string, firstVF int) (uint64, error) {
 	first, count, err := from.Blocks()
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, guidTimeout)
 	defer cancel()
 	owner := v2alpha1.CiliumNetworkDriverGUIDBlockSpec{Node: b.node, PF: pfAddr, FirstVF: int32(firstVF)}
 	own, err := b.list(ctx, fields.OneTermEqualSelector("spec.node", b.node))
@@ -65,14 +65,14 @@ func (b Blocks) Reserve(ctx context.Context, from v2alpha1.GUIDRange, pfAddr str
 }
 
 // create starts at a block that depends on the owner, so that nodes that boot together rarely try the same one.
-func (b Blocks) create(
+func (b GUIDBlocks) create(
 	ctx context.Context, owner v2alpha1.CiliumNetworkDriverGUIDBlockSpec, first, count uint64,
 ) (uint64, error) {
 	sum := sha256.Sum256(fmt.Append(nil, owner))
 	start := binary.BigEndian.Uint64(sum[:]) % count
 	taken := map[string]bool{}
 	for try := range count {
-		if try == blindTries {
+		if try == blindGUIDTries {
 			all, err := b.list(ctx, fields.Everything())
 			if err != nil {
 				return 0, err
@@ -98,7 +98,8 @@ func (b Blocks) create(
 		Fix("widen it, or delete the blocks of machines that have left the fabric (kubectl get ndguid)")
 }
 
-func (b Blocks) list(ctx context.Context, selector fields.Selector) ([]v2alpha1.CiliumNetworkDriverGUIDBlock, error) {
+func (b GUIDBlocks) list(ctx context.Context, selector fields.Selector,
+) ([]v2alpha1.CiliumNetworkDriverGUIDBlock, error) {
 	list := &v2alpha1.CiliumNetworkDriverGUIDBlockList{}
 	err := b.client.Get().Resource(v2alpha1.GUIDBlockResource).Param("fieldSelector", selector.String()).Do(ctx).Into(list)
 	if err != nil {

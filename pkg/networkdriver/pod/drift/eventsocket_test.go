@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package nsevents
+package drift
 
 import (
 	"os"
@@ -18,7 +18,7 @@ import (
 func TestOpenInAUserNamespace(t *testing.T) {
 	const inside = "NETWORKDRIVER_TEST_IN_USER_NAMESPACE"
 	if os.Getenv(inside) != "" {
-		socket, err := Open()
+		socket, err := openEventSocket()
 		require.NoError(t, err)
 		socket.Close()
 		return

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-// Package offload turns the offloads of a network interface on and off by name, as ethtool -K does.
-package offload
+package links
 
 import (
 	"encoding/binary"
@@ -16,21 +15,23 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// Ethtool sends the requests of linux/ethtool.h to an interface.
-type Ethtool interface {
+// This file turns the offloads of an interface on and off by name, as ethtool -K does.
+
+// ethtool sends the requests of linux/ethtool.h to an interface.
+type ethtool interface {
 	Ethtool(ifName string, request []byte) error
 }
 
 const (
-	// featureStrings is the string set with the names of the features (ETH_SS_FEATURES), each of nameLen bytes.
-	featureStrings, nameLen = 4, 32
+	// featureStrings is the string set with the names of the features (ETH_SS_FEATURES), each of featureNameLen bytes.
+	featureStrings, featureNameLen = 4, 32
 	// maxFeatures is more than any kernel has.
 	maxFeatures = 256
 )
 
-// patternOf returns the kernel's features that a name stands for. ethtool has two additional names for the oldest
+// featurePattern returns the kernel's features that a name stands for. ethtool has two additional names for the oldest
 // offloads.
-func patternOf(name string) string {
+func featurePattern(name string) string {
 	switch name {
 	case "rx", "rx-checksumming":
 		return "rx-checksum"
@@ -58,13 +59,13 @@ func patternOf(name string) string {
 	return name
 }
 
-// Set requests the features and fails unless each is in effect afterwards. A name that stands for several features
-// counts as on if any of those features is on.
-func Set(e Ethtool, ifName string, features map[string]bool) error {
+// setFeatures requests the features and fails unless each is in effect afterwards. A name that stands for several
+// features counts as on if any of those features is on.
+func setFeatures(e ethtool, ifName string, features map[string]bool) error {
 	if len(features) == 0 {
 		return nil
 	}
-	known, err := names(e, ifName)
+	known, err := featureNames(e, ifName)
 	if err != nil {
 		return fmt.Errorf("read the names of the features: %w", err)
 	}
@@ -72,7 +73,7 @@ func Set(e Ethtool, ifName string, features map[string]bool) error {
 	bits := map[string][]int{}
 	for _, name := range wanted {
 		for bit, feature := range known {
-			if matches, _ := path.Match(patternOf(name), feature); matches {
+			if matches, _ := path.Match(featurePattern(name), feature); matches {
 				bits[name] = append(bits[name], bit)
 			}
 		}
@@ -99,7 +100,7 @@ func Set(e Ethtool, ifName string, features map[string]bool) error {
 	get[0] = unix.ETHTOOL_GFEATURES
 	get[1] = uint32(blocks)
 	for _, request := range [][]uint32{set, get} {
-		if err := exchange(e, ifName, request); err != nil {
+		if err := exchangeWords(e, ifName, request); err != nil {
 			return err
 		}
 	}
@@ -114,8 +115,8 @@ func Set(e Ethtool, ifName string, features map[string]bool) error {
 	return nil
 }
 
-// exchange sends a request that consists of 32-bit numbers, and replaces it with the reply.
-func exchange(e Ethtool, ifName string, words []uint32) error {
+// exchangeWords sends a request that consists of 32-bit numbers, and replaces it with the reply.
+func exchangeWords(e ethtool, ifName string, words []uint32) error {
 	request, err := binary.Append(nil, binary.NativeEndian, words)
 	if err == nil {
 		err = e.Ethtool(ifName, request)
@@ -126,10 +127,10 @@ func exchange(e Ethtool, ifName string, words []uint32) error {
 	return err
 }
 
-// names returns the names of the kernel's features, by bit.
-func names(e Ethtool, ifName string) ([]string, error) {
+// featureNames returns the names of the kernel's features, by bit.
+func featureNames(e ethtool, ifName string) ([]string, error) {
 	const head = 12 // the command, the string set and the number of strings
-	request := make([]byte, head+maxFeatures*nameLen)
+	request := make([]byte, head+maxFeatures*featureNameLen)
 	binary.NativeEndian.PutUint32(request, unix.ETHTOOL_GSTRINGS)
 	binary.NativeEndian.PutUint32(request[4:], featureStrings)
 	if err := e.Ethtool(ifName, request); err != nil {
@@ -137,7 +138,7 @@ func names(e Ethtool, ifName string) ([]string, error) {
 	}
 	all := make([]string, min(binary.NativeEndian.Uint32(request[8:]), maxFeatures))
 	for i := range all {
-		all[i] = unix.ByteSliceToString(request[head+i*nameLen:][:nameLen])
+		all[i] = unix.ByteSliceToString(request[head+i*featureNameLen:][:featureNameLen])
 	}
 	return all, nil
 }

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-// Package live lets the rules in running pods follow the settings of their networks. It is the agent's side of package
-// announcement, and serves every setting that the API lists as live.
-package live
+package podtraffic
 
 import (
 	"context"
@@ -24,15 +22,17 @@ import (
 // deletedTime is how long a network counts as deleted. One that returns without live settings changes no annotation.
 const deletedTime = 15 * time.Minute
 
-// API reads from the API server.
-type API interface {
+// NetworkReader reads from the API server.
+type NetworkReader interface {
 	// ListNetwork returns the network with the name, or an empty list.
 	ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error)
 }
 
-// Networks knows which settings the operator has announced. Set the exported fields before the first call.
-type Networks struct {
-	API API
+// LiveNetworks lets the rules in running pods follow the settings of their networks. It knows which settings the
+// operator has announced: it is the agent's side of package announcement, and serves every setting that the API lists
+// as live. Set the exported fields before the first call.
+type LiveNetworks struct {
+	API NetworkReader
 	// Changed reports that rules may be outdated in a namespace. "" stands for all namespaces.
 	Changed func(namespace string)
 
@@ -51,7 +51,7 @@ type announced struct {
 }
 
 // Follow takes the annotations of the NodeConfig.
-func (n *Networks) Follow(annotations map[string]string) {
+func (n *LiveNetworks) Follow(annotations map[string]string) {
 	values := map[string]map[string]string{}
 	for _, key := range announcement.Annotations() {
 		values[key] = announcement.Parse(annotations[key])
@@ -64,13 +64,13 @@ func (n *Networks) Follow(annotations map[string]string) {
 }
 
 // IsKnown reports whether the agent has read the announcements yet.
-func (n *Networks) IsKnown() bool {
+func (n *LiveNetworks) IsKnown() bool {
 	latest, _ := n.latest.Get()
 	return latest != nil
 }
 
 // Announced returns the values in an annotation by network, and a channel that is closed at the next change.
-func (n *Networks) Announced(annotation string) (map[string]string, <-chan struct{}) {
+func (n *LiveNetworks) Announced(annotation string) (map[string]string, <-chan struct{}) {
 	latest, changed := n.latest.Get()
 	if latest == nil {
 		return nil, changed
@@ -81,7 +81,7 @@ func (n *Networks) Announced(annotation string) (map[string]string, <-chan struc
 // Differs reports from memory whether the interface's network may have another value of a setting by now. value is what
 // the interface has, in the format of the annotation. An interface keeps its settings once its network is deleted, or
 // its release has begun.
-func (n *Networks) Differs(i podinterface.Interface, annotation, value string) bool {
+func (n *LiveNetworks) Differs(i podinterface.Interface, annotation, value string) bool {
 	latest, _ := n.latest.Get()
 	isReleasing := func(member *tables.DRAAllocation) bool { return member.State.Releasing() }
 	if latest == nil || i.Config().Joined == nil || slices.ContainsFunc(i.Members, isReleasing) {
@@ -92,8 +92,8 @@ func (n *Networks) Differs(i podinterface.Interface, annotation, value string) b
 }
 
 // ReadIfDiffers returns the present spec of the interface's network. It returns nil without a request unless
-// [Networks.Differs], and also returns nil if the network is deleted.
-func (n *Networks) ReadIfDiffers(ctx context.Context, i podinterface.Interface, annotation, value string,
+// [LiveNetworks.Differs], and also returns nil if the network is deleted.
+func (n *LiveNetworks) ReadIfDiffers(ctx context.Context, i podinterface.Interface, annotation, value string,
 ) (*v2alpha1.CiliumNetworkDriverNetworkSpec, error) {
 	if !n.Differs(i, annotation, value) {
 		return nil, nil

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package guids
+package ipam
 
 import (
 	"fmt"
@@ -19,7 +19,7 @@ import (
 )
 
 // The PFs of several nodes fill a range at the same time, and each finds its block again.
-func TestAPIBlocksAreUnique(t *testing.T) {
+func TestAPIGUIDBlocksAreUnique(t *testing.T) {
 	server, err := lab.StartControlPlane(t.Context(),
 		lab.ControlPlaneOptions{Dir: t.TempDir(), Bin: []string{testenv.KubeBin(t)}})
 	require.NoError(t, err)
@@ -31,7 +31,7 @@ func TestAPIBlocksAreUnique(t *testing.T) {
 	const pfs = 32
 	within := v2alpha1.GUIDRange{From: "02:00:00:00:00:00:00:00", To: "02:00:00:00:00:00:1f:ff"}
 	reserve := func(pf int) (uint64, error) {
-		blocks, err := New(config, fmt.Sprint("node", pf/8))
+		blocks, err := NewGUIDBlocks(config, fmt.Sprint("node", pf/8))
 		if err != nil {
 			return 0, err
 		}
