@@ -19,7 +19,6 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/cilium/networkdriver/pkg/ndev/agents"
-	"github.com/cilium/networkdriver/pkg/ndev/capture"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
@@ -96,7 +95,7 @@ func (t *tapping) run(ctx context.Context, node string, request traffic.Request,
 		}
 		return err
 	})
-	if ctx.Err() != nil || errors.Is(err, syscall.EPIPE) || errors.Is(err, capture.ErrEnough) {
+	if ctx.Err() != nil || errors.Is(err, syscall.EPIPE) || errors.Is(err, errEnoughFrames) {
 		return nil
 	}
 	return safe(err)
@@ -104,7 +103,7 @@ func (t *tapping) run(ctx context.Context, node string, request traffic.Request,
 
 func captureCommand(config *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *cobra.Command {
 	t := tapping{progress: streams.ErrOut}
-	w := capture.Writer{}
+	w := pcapngWriter{}
 	path := ""
 	cmd := &cobra.Command{
 		Use:   "capture [NAMESPACE/]POD",

@@ -26,7 +26,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/multus/parents"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -49,7 +48,7 @@ type allocationReconciler struct {
 	client  client.Client
 	claims  client.Reader
 	api     client.Reader
-	parents parents.Allocator
+	parents parentAllocator
 	events  events.EventRecorder
 }
 
@@ -68,7 +67,7 @@ func addAllocationReconciler(mgr manager.Manager, claims cache.Cache, objects cl
 		WatchesRawSource(podsOfClaims(mgr, claims)).
 		WatchesRawSource(index).
 		Complete(&allocationReconciler{
-			client: mgr.GetClient(), claims: claims, api: mgr.GetAPIReader(), parents: parents.NewAllocator(objects),
+			client: mgr.GetClient(), claims: claims, api: mgr.GetAPIReader(), parents: newParentAllocator(objects),
 			events: mgr.GetEventRecorder("cilium-operator"),
 		})
 }

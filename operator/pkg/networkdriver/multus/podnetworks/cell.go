@@ -50,7 +50,6 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/fairqueue"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/multus/nads"
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/multus/parents"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/policies"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/webhookcert"
@@ -223,7 +222,7 @@ func (o *operator) newWebhookCache(ctx context.Context) (cache.Cache, error) {
 		ByObject: map[client.Object]cache.ByObject{
 			&resourceapi.ResourceClaimTemplate{}: {Label: labels.Set{multus.AttachmentLabel: "true"}.AsSelector()},
 			&appsv1.DaemonSet{}:                  {Transform: stripDaemonSet},
-			&resourceapi.ResourceSlice{}:         {Transform: parents.StripSlice},
+			&resourceapi.ResourceSlice{}:         {Transform: stripSlice},
 		},
 	})
 	if err != nil {
@@ -237,7 +236,7 @@ func (o *operator) newWebhookCache(ctx context.Context) (cache.Cache, error) {
 			return nil, err
 		}
 	}
-	return objects, objects.IndexField(ctx, &resourceapi.ResourceSlice{}, parents.NodeField, parents.NodeOf)
+	return objects, objects.IndexField(ctx, &resourceapi.ResourceSlice{}, sliceNodeField, nodeOfSlice)
 }
 
 func (o *operator) serve(ctx context.Context, objects client.Reader) error {
@@ -257,7 +256,7 @@ func (o *operator) serve(ctx context.Context, objects client.Reader) error {
 		TLSOpts: []func(*tls.Config){func(c *tls.Config) { c.GetCertificate = o.certificate.GetCertificate }},
 	})
 	handler := &admission.Webhook{Handler: mutator{
-		objects: objects, parents: parents.NewAllocator(objects), early: newEarlyTemplates(o.Logger, writer),
+		objects: objects, parents: newParentAllocator(objects), early: newEarlyTemplates(o.Logger, writer),
 		multusNamespaces: o.Config.NetworkDriverMultusNamespaces, api: api,
 		omitsNetInfo: o.Config.NetworkDriverOmitPodnetinfo,
 	}}

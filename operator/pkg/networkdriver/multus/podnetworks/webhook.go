@@ -21,7 +21,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
 
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/multus/parents"
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/plan"
@@ -36,7 +35,7 @@ const (
 type mutator struct {
 	objects client.Reader
 	api     dynamic.Interface
-	parents parents.Allocator
+	parents parentAllocator
 	// multusNamespaces are the namespaces in which a DaemonSet can count as Multus.
 	multusNamespaces []string
 	early            *earlyTemplates

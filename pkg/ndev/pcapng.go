@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-// Package capture writes an agent's stream of frames as pcapng.
-package capture
+package ndev
 
 import (
 	"cmp"
@@ -18,11 +17,11 @@ import (
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
-// ErrEnough ends a capture that has its number of frames.
-var ErrEnough = errors.New("the capture has enough frames")
+// errEnoughFrames ends a capture that has its number of frames.
+var errEnoughFrames = errors.New("the capture has enough frames")
 
-// Writer writes one stream.
-type Writer struct {
+// pcapngWriter writes an agent's stream of frames as pcapng.
+type pcapngWriter struct {
 	// Open is called for the first batch, so that a refused capture overwrites no file.
 	Open       func() (io.Writer, error)
 	SnapLength int
@@ -38,7 +37,7 @@ type Writer struct {
 }
 
 // Write flushes each batch, so that a reader at the end of a pipe shows it at once.
-func (w *Writer) Write(b traffic.Batch) error {
+func (w *pcapngWriter) Write(b traffic.Batch) error {
 	for _, i := range b.Interfaces {
 		if err := w.addInterface(i); err != nil {
 			return err
@@ -56,13 +55,13 @@ func (w *Writer) Write(b traffic.Batch) error {
 			return err
 		}
 		if w.Frames == w.Limit {
-			return cmp.Or(w.file.Flush(), ErrEnough)
+			return cmp.Or(w.file.Flush(), errEnoughFrames)
 		}
 	}
 	return w.file.Flush()
 }
 
-func (w *Writer) addInterface(i traffic.Interface) error {
+func (w *pcapngWriter) addInterface(i traffic.Interface) error {
 	const nanoseconds = 9
 	description := pcapgo.NgInterface{
 		Name: i.Name, Description: i.Name + " of pod " + i.Pod, OS: "Linux",
@@ -80,7 +79,7 @@ func (w *Writer) addInterface(i traffic.Interface) error {
 	return err
 }
 
-func (w *Writer) writeFrame(f traffic.Frame) error {
+func (w *pcapngWriter) writeFrame(f traffic.Frame) error {
 	options := pcapgo.NgPacketOptions{Flags: &pcapgo.NgEpbFlags{Direction: pcapgo.NgEpbFlagDirectionInbound}}
 	if f.Outgoing {
 		options.Flags.Direction = pcapgo.NgEpbFlagDirectionOutbound

@@ -1,11 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-// Package parents allocates shares of macvlan, ipvlan and bridge parents for pods that bypass the scheduler.
-//
-// It never allocates an exclusive device, which the scheduler could give to another claim at the same time. For a
-// share, such a race only exceeds the parent's capacity, which the agent enforces.
-package parents
+package podnetworks
 
 import (
 	"context"
@@ -24,22 +20,27 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
+// This file allocates shares of macvlan, ipvlan and bridge parents for pods that bypass the scheduler.
+//
+// It never allocates an exclusive device, which the scheduler could give to another claim at the same time. For a
+// share, such a race only exceeds the parent's capacity, which the agent enforces.
+
 const (
-	// NodeField is the index of ResourceSlices that an [Allocator] needs. [NodeOf] computes it.
-	NodeField = "spec.nodeName"
-	// searchTimeout limits the work that a tenant's selectors and constraints can cause.
-	searchTimeout  = 2 * time.Second
-	cachedPrograms = 64
+	// sliceNodeField is the index of ResourceSlices that a [parentAllocator] needs. [nodeOfSlice] computes it.
+	sliceNodeField = "spec.nodeName"
+	// parentSearchTimeout limits the work that a tenant's selectors and constraints can cause.
+	parentSearchTimeout = 2 * time.Second
+	cachedPrograms      = 64
 )
 
-// NodeOf returns the node of a ResourceSlice.
-func NodeOf(slice client.Object) []string {
+// nodeOfSlice returns the node of a ResourceSlice.
+func nodeOfSlice(slice client.Object) []string {
 	return []string{ptr.Deref(slice.(*resourceapi.ResourceSlice).Spec.NodeName, "")}
 }
 
-// StripSlice is a cache transform that keeps only the parents. It recognizes them by their shape, because clusters can
+// stripSlice is a cache transform that keeps only the parents. It recognizes them by their shape, because clusters can
 // rename the driver.
-func StripSlice(object any) (any, error) {
+func stripSlice(object any) (any, error) {
 	slice, ok := object.(*resourceapi.ResourceSlice)
 	if !ok {
 		return object, nil
@@ -60,25 +61,25 @@ func StripSlice(object any) (any, error) {
 	return stripped, nil
 }
 
-// Allocator runs the scheduler's algorithm on the parents of one node.
-type Allocator struct {
+// parentAllocator runs the scheduler's algorithm on the parents of one node.
+type parentAllocator struct {
 	objects  client.Reader
 	programs *cel.Cache
 }
 
-// NewAllocator returns an allocator that reads DeviceClasses, and ResourceSlices that have passed [StripSlice].
-func NewAllocator(objects client.Reader) Allocator {
-	return Allocator{objects, cel.NewCache(cachedPrograms, cel.Features{EnableConsumableCapacity: true})}
+// newParentAllocator returns an allocator that reads DeviceClasses, and ResourceSlices that have passed [stripSlice].
+func newParentAllocator(objects client.Reader) parentAllocator {
+	return parentAllocator{objects, cel.NewCache(cachedPrograms, cel.Features{EnableConsumableCapacity: true})}
 }
 
 // CanServe reports whether the node has parents for all claims, even if they are full or unhealthy at the moment.
-func (a Allocator) CanServe(ctx context.Context, node string, claims []*resourceapi.ResourceClaim) bool {
+func (a parentAllocator) CanServe(ctx context.Context, node string, claims []*resourceapi.ResourceClaim) bool {
 	_, err := a.search(ctx, node, claims, structured.Features{}, structured.NewConsumedCapacityCollection(), nil)
 	return err == nil
 }
 
 // Allocate returns an allocation for each claim. others are all allocated claims of the node.
-func (a Allocator) Allocate(
+func (a parentAllocator) Allocate(
 	ctx context.Context, node string, claims []*resourceapi.ResourceClaim, others []resourceapi.ResourceClaim,
 	rules []resourceapi.DeviceTaintRule,
 ) ([]resourceapi.AllocationResult, error) {
@@ -94,13 +95,13 @@ func (a Allocator) Allocate(
 	return a.search(ctx, node, claims, structured.Features{DeviceTaints: true}, used, rules)
 }
 
-func (a Allocator) search(
+func (a parentAllocator) search(
 	ctx context.Context, node string, claims []*resourceapi.ResourceClaim, features structured.Features,
 	used structured.ConsumedCapacityCollection, rules []resourceapi.DeviceTaintRule,
 ) ([]resourceapi.AllocationResult, error) {
 	published := &resourceapi.ResourceSliceList{}
 	classes := &resourceapi.DeviceClassList{}
-	err := errors.Join(a.objects.List(ctx, published, client.MatchingFields{NodeField: node}),
+	err := errors.Join(a.objects.List(ctx, published, client.MatchingFields{sliceNodeField: node}),
 		a.objects.List(ctx, classes, client.UnsafeDisableDeepCopy))
 	if err != nil {
 		return nil, err
@@ -108,7 +109,7 @@ func (a Allocator) search(
 	for i := range published.Items {
 		scheduling.ApplyTaints(&published.Items[i].Spec, rules)
 	}
-	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, parentSearchTimeout)
 	defer cancel()
 	features.ConsumableCapacity = true
 	allocator, err := structured.NewAllocator(ctx, features, structured.AllocatedState{AggregatedCapacity: used},
