@@ -143,7 +143,7 @@ func TestDerivedRoutesMatchTheDriver(t *testing.T) {
 			dev := driverNIC{id: nic.Identity{Kind: "veth", Index: link.Attrs().Index}, host: nic.Read(link)}
 			b.pod = newTestNS(t)
 			mover := links.New(log, links.Config{HostNetNS: b.host.path})
-			_, err = mover.Attach(t.Context(), b.pod.path, dev, link.Attrs().Index, row.Config)
+			_, err = mover.Attach(t.Context(), b.pod.path, dev, link.Attrs().Index, row.Config, nil)
 			require.NoError(t, err)
 			driverRules, driverRoutes := b.pod.tableOf(prefix.Addr())
 			require.Equal(t, rules, driverRules)

@@ -232,7 +232,7 @@ func (s *session) buildHost(managers []device.Manager) *executor.Host {
 		Mover: s.mover, Announcer: s.announcer, Survey: &a.survey,
 		Checkers: checkers, Owners: nicOwners,
 		HostNetNS: a.hostNetNS, RebindReason: a.Config.rebindReason(s.whyRebind),
-		RestoreVLAN: sriov.LeaveVLAN, MayStack: s.Consumers.MayStack(),
+		LeaveVLAN: sriov.LeaveVLAN, MayStack: s.Consumers.MayStack(),
 	})
 }
 

@@ -118,7 +118,7 @@ func attachGuestPort(t *testing.T, node, name string, binding kubevirttest.Bindi
 	require.NoError(t, err)
 	config.Silent = silent
 	inner := guestPort{id: hostnic.Identity{Kind: "veth", Index: port.Attrs().ParentIndex, Alias: name}}
-	_, err = links.New(log, links.Config{HostNetNS: node}).Attach(t.Context(), pod, inner, 0, config)
+	_, err = links.New(log, links.Config{HostNetNS: node}).Attach(t.Context(), pod, inner, 0, config, nil)
 	require.NoError(t, err)
 	return pod
 }

@@ -58,7 +58,7 @@ func runDriver(s *sandbox, c *testCase, mistake func(*types.DeviceConfig)) error
 		}
 		dev, err := prepare(s.t, node, claims[i], i)
 		if err == nil {
-			_, err = mover.Attach(s.t.Context(), s.path, dev, 0, claims[i].Config)
+			_, err = mover.Attach(s.t.Context(), s.path, dev, 0, claims[i].Config, nil)
 		}
 		if err != nil {
 			return err

@@ -114,7 +114,7 @@ func TestRunningPodIsCorrectedForCilium(t *testing.T) {
 	examine := func(a attachment) string {
 		var survey drift.Survey
 		if survey.Examine(a.mover, []drift.Subject{{Prepared: a.Prepared, IsConfigured: true}})[0].NeedsRestore {
-			return survey.Restore(a.mover, a.Prepared).Reason
+			return survey.RestoreLoss(a.mover, a.Prepared).Reason
 		}
 		return "unchanged"
 	}

@@ -271,7 +271,7 @@ func (s scenario) attach(t *testing.T, site *site, pod string) attachment {
 	}
 	mover := links.New(slog.New(slog.DiscardHandler), settings)
 	dev := devicetest.Device{Description: device.Info{Name: "lan", KernelIfName: "lan"}, ID: id}
-	attached, err := mover.Attach(t.Context(), pod, dev, 0, config)
+	attached, err := mover.Attach(t.Context(), pod, dev, 0, config, nil)
 	require.NoError(t, err)
 	a := attachment{mover, types.Prepared{Device: dev, Config: config, Attachment: attached}}
 	owner = pod

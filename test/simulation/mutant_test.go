@@ -86,7 +86,7 @@ func (m mutant) unprepare(ctx context.Context, a *agentRun, claim kubetypes.UID)
 		params.SandboxesOf = func(kubetypes.UID) ([]types.Sandbox, error) { return nil, nil }
 	case m.letGo:
 		// The work runs in a separate executor, whose locks exclude nothing. The real executor's lock is held except
-		// during ReleaseDevice.
+		// during Free.
 		held, err := params.Executor.Lock(ctx, claim)
 		if err != nil {
 			return err
@@ -109,9 +109,9 @@ type lettingGo struct {
 	unlock func()
 }
 
-func (w lettingGo) ReleaseDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
+func (w lettingGo) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
 	w.unlock()
-	return w.simNode.ReleaseDevice(ctx, dev, config)
+	return w.simNode.Free(ctx, dev, config)
 }
 
 type neverReleasing struct {

@@ -157,7 +157,7 @@ func (w *simNode) CheckNetNS(netns string) (err error) {
 
 func (w *simNode) Validate(dev types.Device, config types.DeviceConfig) error { return nil }
 
-func (w *simNode) Snapshot(ctx context.Context, dev types.Device, config types.DeviceConfig) (found types.Device, err error) {
+func (w *simNode) Remember(ctx context.Context, dev types.Device, config types.DeviceConfig) (found types.Device, err error) {
 	err = w.ask(ctx, "remember "+dev.IfName(), nil, func() error {
 		d, err := w.sim.kernel.remember(dev, config)
 		if err == nil {
@@ -168,7 +168,7 @@ func (w *simNode) Snapshot(ctx context.Context, dev types.Device, config types.D
 	return found, err
 }
 
-func (w *simNode) PrepareDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) (prepared types.Device, err error) {
+func (w *simNode) Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (prepared types.Device, err error) {
 	err = w.ask(ctx, fmt.Sprintf("set up %s in VLAN %d", dev.IfName(), config.VLAN()), nil, func() (err error) {
 		prepared, err = w.sim.kernel.setup(actorOf(ctx), dev, config)
 		return err
@@ -187,7 +187,7 @@ func (w *simNode) Rebind(_ context.Context, row *tables.DRAAllocation, _ func(*t
 	return row, nil
 }
 
-func (w *simNode) ReleaseDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
+func (w *simNode) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
 	if config.AllocateOnly {
 		return w.takeOver(ctx, dev)
 	}
@@ -257,7 +257,7 @@ func (w *simNode) Examine(ctx context.Context, rows []*tables.DRAAllocation) []d
 }
 
 // The simulated kernel sends no events, and drops nothing from an interface.
-func (*simNode) Listen() (stop func())                 { return func() {} }
+func (*simNode) FollowPods() (stop func())             { return func() {} }
 func (*simNode) RestoreLoss(types.Prepared) types.Loss { return types.Loss{} }
 
 func (w *simNode) LeaveVLAN(ctx context.Context, netns string, row *tables.DRAAllocation) error {

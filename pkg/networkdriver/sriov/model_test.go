@@ -84,10 +84,10 @@ func (c *modelConnection) Close()         {}
 type modelMover struct{ *links.Mover }
 
 func (m modelMover) Attach(
-	ctx context.Context, netns string, d types.Device, index int, cfg types.DeviceConfig,
+	ctx context.Context, netns string, d types.Device, index int, cfg types.DeviceConfig, undo func(),
 ) (*types.Attachment, error) {
 	cfg.Joined = nil
-	return m.Mover.Attach(ctx, netns, d, index, cfg)
+	return m.Mover.Attach(ctx, netns, d, index, cfg, undo)
 }
 
 // modelSocket sends the requests of an [rdma.Follower] to a card model, which has no Soft-RoCE devices.

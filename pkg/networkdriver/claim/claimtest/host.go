@@ -170,10 +170,10 @@ func (h *Host) Check(_ context.Context, rows []*tables.DRAAllocation) []error {
 func (h *Host) Validate(dev types.Device, config types.DeviceConfig) error {
 	return dev.Validate(config)
 }
-func (h *Host) PrepareDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
+func (h *Host) Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
 	return dev.Setup(ctx, config)
 }
-func (h *Host) ReleaseDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
+func (h *Host) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
 	return dev.Free(ctx, config)
 }
 func (h *Host) Update([]*tables.DRAAllocation) error { return nil }
@@ -194,7 +194,7 @@ func (h *Host) WithTimeout(ctx context.Context, limit time.Duration) (context.Co
 	return context.WithTimeout(ctx, limit)
 }
 
-func (h *Host) Snapshot(_ context.Context, dev types.Device, _ types.DeviceConfig) (types.Device, error) {
+func (h *Host) Remember(_ context.Context, dev types.Device, _ types.DeviceConfig) (types.Device, error) {
 	return dev, nil
 }
 func (h *Host) Save(*tables.DRAAllocation, bool) error { return nil }

@@ -28,5 +28,5 @@ func (h *Host) ReleaseAbandoned(ctx context.Context, row *tables.DRAAllocation,
 	if err != nil {
 		return err
 	}
-	return h.ReleaseDevice(ctx, row.PreparedDevice, row.Config)
+	return h.Free(ctx, row.PreparedDevice, row.Config)
 }

@@ -73,7 +73,7 @@ func TestAllocateOnly(t *testing.T) {
 	require.NoError(t, o.Validate(dev, config))
 	require.Error(t, o.Validate(takeable{attrs: dev.attrs}, config), "it has no interface")
 
-	_, err = o.PrepareDevice(t.Context(), dev, config)
+	_, err = o.Setup(t.Context(), dev, config)
 	require.NoError(t, err)
 	owner, err := o.Owners.Owner(dev.Info().OwnerKey)
 	require.NoError(t, err)
@@ -91,8 +91,8 @@ func TestAllocateOnly(t *testing.T) {
 
 	dev.freed = func() error { t.Error("freed while the plugin has it"); return nil }
 	for _, free := range []func() error{
-		func() error { return o.ReleaseDevice(t.Context(), dev, config) },
-		func() error { _, err := o.PrepareDevice(t.Context(), dev, config); return err }, // for the next claim
+		func() error { return o.Free(t.Context(), dev, config) },
+		func() error { _, err := o.Setup(t.Context(), dev, config); return err }, // for the next claim
 	} {
 		err := free()
 		require.ErrorContains(t, err, "the device is not released yet: ")
@@ -101,7 +101,7 @@ func TestAllocateOnly(t *testing.T) {
 	require.NoError(t, o.Owners.Release(dev.Info().OwnerKey, plugin.Program))
 	elsewhere := dev
 	elsewhere.id = nic.PCI("0000:03:00.1")
-	require.ErrorIs(t, o.ReleaseDevice(t.Context(), elsewhere, config), errNotReturned, "a plugin that writes no owner file")
+	require.ErrorIs(t, o.Free(t.Context(), elsewhere, config), errNotReturned, "a plugin that writes no owner file")
 
 	// The link returns to the host with the pod's name and MTU, as if the namespace was deleted before the plugin was
 	// called.
@@ -116,7 +116,7 @@ func TestAllocateOnly(t *testing.T) {
 		require.Equal(t, ownership.Program, owner.Program, "another pod's plugin could take it meanwhile")
 		return nil
 	}
-	require.NoError(t, o.ReleaseDevice(t.Context(), dev, config))
+	require.NoError(t, o.Free(t.Context(), dev, config))
 	require.Equal(t, 1, free)
 	home, err := host.ByName("vf0")
 	require.NoError(t, err)

@@ -128,7 +128,7 @@ func (l agentRun) RemoveMetadata(tables.ClaimRef)        {}
 func (l agentRun) RestoreSpecs()                         {}
 func (l agentRun) RemoveOtherMetadata([]tables.ClaimRef) {}
 
-func (l agentRun) Snapshot(_ context.Context, dev types.Device, _ types.DeviceConfig) (types.Device, error) {
+func (l agentRun) Remember(_ context.Context, dev types.Device, _ types.DeviceConfig) (types.Device, error) {
 	l.crashNode.mu.Lock()
 	defer l.crashNode.mu.Unlock()
 	d := dev.(vf)
@@ -138,12 +138,12 @@ func (l agentRun) Snapshot(_ context.Context, dev types.Device, _ types.DeviceCo
 	return d, nil
 }
 
-func (l agentRun) PrepareDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
-	dev, _ = l.Snapshot(ctx, dev, config)
+func (l agentRun) Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
+	dev, _ = l.Remember(ctx, dev, config)
 	return dev, l.step(func() error { l.vlan[dev.IfName()] = config.VLAN(); return nil })
 }
 
-func (l agentRun) ReleaseDevice(_ context.Context, dev types.Device, _ types.DeviceConfig) error {
+func (l agentRun) Free(_ context.Context, dev types.Device, _ types.DeviceConfig) error {
 	return l.step(func() error {
 		if at := l.place[dev.IfName()]; at != "" {
 			return fmt.Errorf("freed while it is in %s", at)

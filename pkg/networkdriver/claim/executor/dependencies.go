@@ -102,30 +102,30 @@ type Links interface {
 type Devices interface {
 	// Validate returns an error if the device does not support the configuration.
 	Validate(dev types.Device, config types.DeviceConfig) error
-	// Snapshot returns the device with its current state recorded, so that the release can restore that state. It
+	// Remember returns the device with its current state recorded, so that the release can restore that state. It
 	// changes nothing on the host. A device that already has a snapshot, or has no state to record, is returned
 	// unchanged.
-	Snapshot(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error)
-	// PrepareDevice applies the configuration on the host and returns the prepared device. It may take the link down.
-	PrepareDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error)
-	// Check returns for each row how its device differs from the result of PrepareDevice, or why that is unknown. The
+	Remember(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error)
+	// Setup applies the configuration on the host and returns the prepared device. It may take the link down.
+	Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error)
+	// Check returns for each row how its device differs from the result of Setup, or why that is unknown. The
 	// entry is nil for a device without drift. Check changes nothing.
 	Check(ctx context.Context, rows []*tables.DRAAllocation) []error
 	// Examine is a cheaper Check for all of the node's devices, which also finds most links in their pods.
 	Examine(ctx context.Context, rows []*tables.DRAAllocation) []drift.Finding
-	// Listen subscribes to the kernel's events until stop is called, so that Examine can skip unchanged pods.
-	Listen() (stop func())
+	// FollowPods subscribes to the kernel's events until stop is called, so that Examine can skip unchanged pods.
+	FollowPods() (stop func())
 	// RestoreLoss adds what the kernel has dropped from an interface in its pod, and returns what remains lost.
 	RestoreLoss(device types.Prepared) types.Loss
-	// LeaveVLAN sets a VF down in the namespace and restores its VLAN. PrepareDevice applies the claim's VLAN again.
+	// LeaveVLAN sets a VF down in the namespace and restores its VLAN. Setup applies the claim's VLAN again.
 	LeaveVLAN(ctx context.Context, netns string, row *tables.DRAAllocation) error
-	// Rebind runs before ReleaseDevice, when the link is back on the host. If the pod may have stacked interfaces on
+	// Rebind runs before Free, when the link is back on the host. If the pod may have stacked interfaces on
 	// the link, Rebind destroys those interfaces by rebinding the driver. It calls beginRebind before it changes
 	// anything, and returns the row to release.
 	Rebind(ctx context.Context, row *tables.DRAAllocation, beginRebind func(row *tables.DRAAllocation, why string) error,
 	) (*tables.DRAAllocation, error)
-	// ReleaseDevice undoes PrepareDevice.
-	ReleaseDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) error
+	// Free undoes Setup.
+	Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error
 }
 
 // Journal records on the node what the agent changes, so that a later run of the agent can undo it.

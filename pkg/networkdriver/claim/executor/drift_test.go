@@ -189,7 +189,7 @@ func TestRepairDrift(t *testing.T) {
 	f.node.end(f.row("waiting").PreparedDevice.Link())
 	ensure()
 	require.Empty(t, f.row("waiting").Error)
-	require.Equal(t, 107, f.row("waiting").PreparedDevice.Link().Index, "what PrepareDevice returned is in the row")
+	require.Equal(t, 107, f.row("waiting").PreparedDevice.Link().Index, "what Setup returned is in the row")
 	require.Equal(t, 107, f.node.notedIndex, "and in the journal")
 }
 

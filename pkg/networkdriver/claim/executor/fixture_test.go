@@ -249,8 +249,8 @@ func (w *fakeNode) CheckNetNS(netns string) error {
 	return nil
 }
 
-// PrepareDevice creates a link if the device has none, as for a virtual device.
-func (w *fakeNode) PrepareDevice(_ context.Context, dev types.Device, _ types.DeviceConfig) (types.Device, error) {
+// Setup creates a link if the device has none, as for a virtual device.
+func (w *fakeNode) Setup(_ context.Context, dev types.Device, _ types.DeviceConfig) (types.Device, error) {
 	if err := w.enter("setup " + dev.IfName()); err != nil {
 		return nil, err
 	}
@@ -280,8 +280,8 @@ func (w *fakeNode) Rebind(_ context.Context, row *tables.DRAAllocation, beginReb
 	return row, nil
 }
 
-// ReleaseDevice removes the link, and fails unless the link is on the host.
-func (w *fakeNode) ReleaseDevice(ctx context.Context, dev types.Device, _ types.DeviceConfig) error {
+// Free removes the link, and fails unless the link is on the host.
+func (w *fakeNode) Free(ctx context.Context, dev types.Device, _ types.DeviceConfig) error {
 	if err := w.enter("free " + dev.IfName()); err != nil {
 		return err
 	}

@@ -44,10 +44,10 @@ type HostParams struct {
 	// Checkers are the device managers that can detect drift.
 	Checkers     map[types.DeviceManagerType]DriftChecker
 	RebindReason RebindReason
-	// RestoreVLAN restores the VLAN of a VF after silence has succeeded. MayStack reports without an API call whether
+	// LeaveVLAN restores the VLAN of a VF after silence has succeeded. MayStack reports without an API call whether
 	// the row's pod may have stacked links on its device. Both are nil, or neither.
-	RestoreVLAN func(ctx context.Context, dev types.Device, config types.DeviceConfig, silence func() error) error
-	MayStack    func(*tables.DRAAllocation) bool
+	LeaveVLAN func(ctx context.Context, dev types.Device, config types.DeviceConfig, silence func() error) error
+	MayStack  func(*tables.DRAAllocation) bool
 	// Owners records which program on the node owns each NIC.
 	Owners ownership.NICs
 	// HostNetNS is the result of [HostNetNS].
@@ -109,13 +109,13 @@ func (h *Host) Validate(dev types.Device, config types.DeviceConfig) error {
 	return dev.Validate(config)
 }
 
-// Snapshot calls the device's Remember.
-func (h *Host) Snapshot(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
+// Remember implements [Devices].
+func (h *Host) Remember(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
 	return device.From(dev).Remember(ctx, config)
 }
 
-// PrepareDevice implements [Devices].
-func (h *Host) PrepareDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
+// Setup implements [Devices].
+func (h *Host) Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
 	if config.AllocateOnly {
 		return dev, h.setUpForPlugin(ctx, dev)
 	}
@@ -130,14 +130,14 @@ func (h *Host) PrepareDevice(ctx context.Context, dev types.Device, config types
 	return prepared, err
 }
 
-// goesDownAtSetup reports whether PrepareDevice takes the device's link down. The move into a pod would do so anyway,
+// goesDownAtSetup reports whether Setup takes the device's link down. The move into a pod would do so anyway,
 // but some drivers need most of a second to close a link, and the container runtime waits for the move.
 func goesDownAtSetup(dev types.Device) bool {
 	return dev.Link().Physical() && dev.HostState().Up
 }
 
 // Rebind recreates the interface of a device that needs it. For a device that has lost its driver, it only records that
-// [Host.ReleaseDevice] is going to bind one.
+// [Host.Free] is going to bind one.
 func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation,
 	beginRebind func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
 	dev := row.PreparedDevice
@@ -188,8 +188,8 @@ func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation,
 	return row, h.Detach(ctx, "", row.PreparedDevice)
 }
 
-// ReleaseDevice implements [Devices]. If the device had another driver, its interface is restored first.
-func (h *Host) ReleaseDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
+// Free implements [Devices]. If the device had another driver, its interface is restored first.
+func (h *Host) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
 	if config.AllocateOnly {
 		if err := h.takeOver(ctx, dev); err != nil {
 			return err
@@ -233,7 +233,7 @@ func (h *Host) Attach(
 	if config.AllocateOnly {
 		a, err = h.findTaken(ctx, netns, dev)
 	} else {
-		a, err = h.Mover.AttachWithUndo(ctx, netns, dev, link, config, undo)
+		a, err = h.Mover.Attach(ctx, netns, dev, link, config, undo)
 		if err == nil && a.IfIndex != 0 && config.InPod() != nil && !h.IsTemporary(netns) {
 			h.Survey.Attached(h.Mover, a)
 		}

@@ -23,10 +23,11 @@ func (e *Executor) leaveVLAN(ctx context.Context, netns string, row *tables.DRAA
 // LeaveVLAN implements [Devices]. It keeps the VLAN after a pod with NET_ADMIN. A link that such a pod has stacked on
 // the VF can outlive the pod, and would send outside the VLAN until the driver rebind.
 func (h *Host) LeaveVLAN(ctx context.Context, netns string, row *tables.DRAAllocation) error {
-	if h.RestoreVLAN == nil || !row.PreparedDevice.Link().Physical() || h.MayStack(row) {
+	leave := h.HostParams.LeaveVLAN
+	if leave == nil || !row.PreparedDevice.Link().Physical() || h.MayStack(row) {
 		return nil
 	}
-	return h.RestoreVLAN(ctx, row.PreparedDevice, row.Config,
+	return leave(ctx, row.PreparedDevice, row.Config,
 		func() error { return h.Mover.SetDownIn(netns, row.PreparedDevice) })
 }
 

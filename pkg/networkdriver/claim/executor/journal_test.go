@@ -15,7 +15,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-func (w *fakeNode) Snapshot(_ context.Context, dev types.Device, _ types.DeviceConfig) (types.Device, error) {
+func (w *fakeNode) Remember(_ context.Context, dev types.Device, _ types.DeviceConfig) (types.Device, error) {
 	return dev, nil
 }
 
@@ -121,7 +121,7 @@ func TestEntryThatStays(t *testing.T) {
 	require.Empty(t, f.rows())
 }
 
-// If PrepareDevice fails and the journal entry cannot be removed, the release is retried. Otherwise the entry and its
+// If Setup fails and the journal entry cannot be removed, the release is retried. Otherwise the entry and its
 // addresses would stay until the agent restarts.
 func TestEntryOfWhatWasNotSetUpStays(t *testing.T) {
 	f := newFixture(t)

@@ -8,17 +8,17 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Listen implements [Devices].
-func (h *Host) Listen() (stop func()) { return h.Survey.Listen(h.Mover) }
+// FollowPods implements [Devices].
+func (h *Host) FollowPods() (stop func()) { return h.Survey.FollowPods(h.Mover) }
 
 // RestoreLoss implements [Devices].
 func (h *Host) RestoreLoss(device types.Prepared) types.Loss {
-	return h.Survey.Restore(h.Mover, device)
+	return h.Survey.RestoreLoss(h.Mover, device)
 }
 
 // FollowPods subscribes to the kernel's events until stop is called, so that [Executor.ScanForDrift] enters only the
 // pods that have changed.
-func (e *Executor) FollowPods() (stop func()) { return e.deps.Devices.Listen() }
+func (e *Executor) FollowPods() (stop func()) { return e.deps.Devices.FollowPods() }
 
 // canLose reports whether the row describes an interface that the agent has configured in the pod.
 func canLose(row *tables.DRAAllocation) bool {

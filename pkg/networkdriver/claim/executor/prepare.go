@@ -158,7 +158,7 @@ func (e *Executor) setUpAll(ctx context.Context, rows []*tables.DRAAllocation) (
 // returns the row if the caller has to release the device, and nil if nothing is left behind.
 func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*tables.DRAAllocation, error) {
 	config := e.configForSnapshot(ctx, row)
-	found, err := e.deps.Devices.Snapshot(ctx, row.PreparedDevice, config)
+	found, err := e.deps.Devices.Remember(ctx, row.PreparedDevice, config)
 	if err != nil {
 		return nil, problem.InStage("setup", err)
 	}
@@ -195,7 +195,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		row = e.withGuestRemarks(taken)
 		row = e.withRemark(row, claimdevices.ReasonNoHostAddress, nothingToKeep(row))
 		crashpoint.Here(crashpoint.SetupBefore)
-		prepared, err = e.deps.Devices.PrepareDevice(ctx, row.PreparedDevice, row.Config)
+		prepared, err = e.deps.Devices.Setup(ctx, row.PreparedDevice, row.Config)
 		err = problem.InStage("setup", err)
 		crashpoint.Here(crashpoint.SetupAfter)
 	}
@@ -207,7 +207,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		case device.IsNotUndone(err):
 			return row, err
 		case row.Config.Driver != "", row.Config.RDMA, row.Config.MAC != "", config.KeepsMAC && config.MAC != "":
-			return row, err // PrepareDevice may have unbound the driver, and only ReleaseDevice binds it again
+			return row, err // Setup may have unbound the driver, and only Free binds it again
 		default:
 			e.deps.Addresses.Release(context.WithoutCancel(ctx), row)
 			if failure := e.deps.Journal.Remove(row); failure != nil {
@@ -257,7 +257,7 @@ func nothingToKeep(row *tables.DRAAllocation) string {
 // find the link.
 func (e *Executor) setUpAgain(ctx context.Context, m *move) error {
 	m.now.Advance(tables.ChangeLink)
-	dev, err := e.deps.Devices.PrepareDevice(ctx, m.now.PreparedDevice, m.now.Config)
+	dev, err := e.deps.Devices.Setup(ctx, m.now.PreparedDevice, m.now.Config)
 	if err != nil {
 		return err
 	}

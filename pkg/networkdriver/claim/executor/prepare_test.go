@@ -58,7 +58,7 @@ func TestSetupThatIsNotUndoneIsReleased(t *testing.T) {
 	require.Equal(t, []string{"setup a", "free a"}, f.node.takeCalls())
 }
 
-// A failed PrepareDevice may already have changed the device's driver. The device is therefore released like a prepared
+// A failed Setup may already have changed the device's driver. The device is therefore released like a prepared
 // one, and the release is retried until it succeeds.
 func TestSetupWithDriverFails(t *testing.T) {
 	errTest := errors.New("test")

@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// For a MAC address or a node GUID, PrepareDevice rebinds the VF's driver. After a failure, the VF may have none.
+// For a MAC address or a node GUID, Setup rebinds the VF's driver. After a failure, the VF may have none.
 func TestFailedRebindIsReleased(t *testing.T) {
 	for _, config := range []types.DeviceConfig{{RDMA: true}, {MAC: "02:00:00:00:00:01"}} {
 		f := newFixture(t)

@@ -179,7 +179,7 @@ func (e *Executor) freeAndForget(ctx context.Context, row *tables.DRAAllocation)
 			return problem.InStage("free", err)
 		}
 	}
-	if err := e.deps.Devices.ReleaseDevice(ctx, row.PreparedDevice, e.configForRelease(row)); err != nil {
+	if err := e.deps.Devices.Free(ctx, row.PreparedDevice, e.configForRelease(row)); err != nil {
 		return problem.InStage("free", err)
 	}
 	crashpoint.Here(crashpoint.FreeAfter)

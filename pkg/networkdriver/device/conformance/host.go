@@ -39,7 +39,7 @@ type Kernel interface {
 type Mover interface {
 	HostIndex(ctx context.Context, dev types.Device) (int, error)
 	Attach(
-		ctx context.Context, netns string, dev types.Device, index int, cfg types.DeviceConfig,
+		ctx context.Context, netns string, dev types.Device, index int, cfg types.DeviceConfig, undo func(),
 	) (*types.Attachment, error)
 	Detach(ctx context.Context, netns string, dev types.Device) error
 }
@@ -81,7 +81,7 @@ func (h *Host) Attach(ctx context.Context, d device.Device, cfg types.DeviceConf
 	}
 	index, err := h.mover.HostIndex(ctx, d)
 	if err == nil {
-		_, err = h.mover.Attach(ctx, h.pod.OwnPath(), d, index, cfg)
+		_, err = h.mover.Attach(ctx, h.pod.OwnPath(), d, index, cfg, nil)
 	}
 	return err
 }

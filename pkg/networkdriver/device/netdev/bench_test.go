@@ -53,7 +53,7 @@ func BenchmarkLabAttach(b *testing.B) {
 		index, err := mover.HostIndex(ctx, dev)
 		require.NoError(b, err)
 		require.NoError(b, m.Check(ctx, []types.Prepared{{Device: dev, Config: cfg}})[0])
-		_, err = mover.Attach(ctx, pod.Path, dev, index, cfg)
+		_, err = mover.Attach(ctx, pod.Path, dev, index, cfg, nil)
 		require.NoError(b, err)
 		return home
 	}, func() func() {

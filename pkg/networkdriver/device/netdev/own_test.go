@@ -149,7 +149,7 @@ func (h *realHost) lend(cfg types.DeviceConfig, edit func(*Own), inPod func()) {
 	stored := h.prepareAndStore(h.nic(), cfg, edit)
 	pod := testenv.NetNS(h.t)
 	for range 2 { // the second time, the link is in the pod already
-		_, err := h.mover.Attach(h.t.Context(), pod, stored, 0, cfg)
+		_, err := h.mover.Attach(h.t.Context(), pod, stored, 0, cfg, nil)
 		require.NoError(h.t, err)
 	}
 	h.enter(pod)

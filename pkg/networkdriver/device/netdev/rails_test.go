@@ -60,7 +60,7 @@ func (h *realHost) take(name, pod string) (release func()) {
 	h.describe(found, link)
 	found.id = nic.Identity{Kind: "veth", Index: link.Attrs().Index, MAC: found.MAC}
 	stored := h.prepareAndStore(found, cfg, nil)
-	_, err = h.mover.Attach(t.Context(), pod, stored, 0, cfg)
+	_, err = h.mover.Attach(t.Context(), pod, stored, 0, cfg, nil)
 	require.NoError(t, err)
 	return func() { h.release(stored, pod, cfg) }
 }

@@ -34,7 +34,7 @@ func TestParentByAlias(t *testing.T) {
 			dev, err := info.NewShare(info.Name+"-a", "a").Setup(t.Context(), cfg)
 			require.NoError(t, err)
 			p := &pod{types.Prepared{Device: dev, Config: cfg}, h}
-			p.Attachment, err = h.mover().Attach(t.Context(), h.newNamespace(), dev, 0, cfg)
+			p.Attachment, err = h.mover().Attach(t.Context(), h.newNamespace(), dev, 0, cfg, nil)
 			require.NoError(t, err)
 			require.Empty(t, p.health())
 			require.NoError(t, p.drift())

@@ -36,7 +36,7 @@ func BenchmarkLabAttach(b *testing.B) {
 	home := func() { require.NoError(b, mover.Detach(ctx, pod.Path, dev)) }
 
 	attach := func() func() {
-		_, err := mover.Attach(ctx, pod.Path, dev, 0, cfg)
+		_, err := mover.Attach(ctx, pod.Path, dev, 0, cfg, nil)
 		require.NoError(b, err)
 		return home
 	}

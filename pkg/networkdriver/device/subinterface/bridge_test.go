@@ -64,7 +64,7 @@ func (h bridgeHost) start(dev device.Device, cfg types.DeviceConfig) *pod {
 	require.NoError(h.t, err)
 	p := &pod{types.Prepared{Device: dev, Config: cfg}, h.host}
 	require.NoError(h.t, h.drift(p))
-	p.Attachment, err = h.mover().Attach(h.t.Context(), h.newNamespace(), p.Device, 0, cfg)
+	p.Attachment, err = h.mover().Attach(h.t.Context(), h.newNamespace(), p.Device, 0, cfg, nil)
 	require.NoError(h.t, err)
 	return p
 }

@@ -85,7 +85,7 @@ func (h *host) runOnDefault(p Parent, name string, cfg types.DeviceConfig) *pod 
 	require.NoError(h.t, err)
 	dev, err := device.InfoOf(s.Devices[0]).NewShare("macvlan-default-"+name, name).Setup(h.t.Context(), cfg)
 	require.NoError(h.t, err)
-	attached, err := h.mover().Attach(h.t.Context(), h.newNamespace(), dev, 0, cfg)
+	attached, err := h.mover().Attach(h.t.Context(), h.newNamespace(), dev, 0, cfg, nil)
 	require.NoError(h.t, err)
 	return &pod{types.Prepared{Device: dev, Config: cfg, Attachment: attached}, h}
 }

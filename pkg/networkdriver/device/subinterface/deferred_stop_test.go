@@ -26,7 +26,7 @@ func TestStopSearchesOnlyIfTheNamespaceSurvives(t *testing.T) {
 			p := deferredPod(t, network(0, 0))
 			mover := p.h.mover()
 			netns := testenv.NetNS(t)
-			_, err := mover.Attach(t.Context(), netns, p.Device, 0, p.Config)
+			_, err := mover.Attach(t.Context(), netns, p.Device, 0, p.Config, nil)
 			require.NoError(t, err)
 			testenv.IP(t, p.h.k.netns, "link add witness type veth peer name eth0 netns "+netns)
 			toHold := netns
@@ -59,7 +59,7 @@ func TestStopDoesNotReadThePodsOtherLinks(t *testing.T) {
 	mover := p.h.mover()
 	allocations := func(pairs int) uint64 {
 		netns := testenv.NetNS(t)
-		_, err := mover.Attach(t.Context(), netns, p.Device, 0, p.Config)
+		_, err := mover.Attach(t.Context(), netns, p.Device, 0, p.Config, nil)
 		require.NoError(t, err)
 		testenv.IP(t, netns, slices.Repeat([]string{"link add type veth"}, pairs)...)
 		var before, after runtime.MemStats

@@ -27,7 +27,7 @@ func (p *pod) prepareAgain() error {
 }
 
 func (p *pod) attachTo(netns string) (err error) {
-	p.Attachment, err = p.h.mover().Attach(p.h.t.Context(), netns, p.Device, 0, p.Config)
+	p.Attachment, err = p.h.mover().Attach(p.h.t.Context(), netns, p.Device, 0, p.Config, nil)
 	return err
 }
 

@@ -142,7 +142,7 @@ func (h *host) run(name, mode string, cfg types.DeviceConfig) *pod {
 	p, err := h.prepare(name, mode, cfg)
 	require.NoError(h.t, err)
 	require.NoError(h.t, p.drift())
-	p.Attachment, err = h.mover().Attach(h.t.Context(), h.newNamespace(), p.Device, 0, cfg)
+	p.Attachment, err = h.mover().Attach(h.t.Context(), h.newNamespace(), p.Device, 0, cfg, nil)
 	require.NoError(h.t, err)
 	return p
 }

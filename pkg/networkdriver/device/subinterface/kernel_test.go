@@ -306,7 +306,7 @@ func TestSmallerMTU(t *testing.T) {
 	require.NoError(t, err)
 	pod := testenv.NetNS(t)
 	mover := links.New(h.k.log, links.Config{HostNetNS: h.k.netns, Sysfs: h.k.sysfs})
-	_, err = mover.Attach(t.Context(), pod, dev, 0, types.DeviceConfig{PodIfName: "net1"})
+	_, err = mover.Attach(t.Context(), pod, dev, 0, types.DeviceConfig{PodIfName: "net1"}, nil)
 	require.NoError(t, err)
 	nic, err := h.LinkByName("nic0")
 	require.NoError(t, err)

@@ -155,7 +155,7 @@ func TestNodeGetsAddressOfPod(t *testing.T) {
 	defer h.k.state.guard.forget(running.name)
 	survey := &drift.Survey{}
 	mover := links.New(h.k.log, links.Config{HostNetNS: h.k.netns})
-	defer survey.Listen(mover)()
+	defer survey.FollowPods(mover)()
 	running.kernel.node = &types.Node{LastChange: survey.LastChange}
 	p.Attachment.IfIndex = running.own.Attrs().Index
 	subject := drift.Subject{Prepared: types.Prepared{Device: vethDevice{}, Attachment: p.Attachment}}

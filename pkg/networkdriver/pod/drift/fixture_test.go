@@ -32,7 +32,7 @@ func setupLAN(tb testing.TB) *lanFixture {
 	f := &lanFixture{tb: tb, host: podtest.NewNS(tb), pod: podtest.NewNS(tb), survey: &Survey{}}
 	f.cfg = links.Config{HostNetNS: f.host.Path, Sysfs: tb.TempDir()}
 	f.Mover = links.New(slog.New(slog.DiscardHandler), f.cfg)
-	tb.Cleanup(f.survey.Listen(f.Mover))
+	tb.Cleanup(f.survey.FollowPods(f.Mover))
 	f.neighbor = podtest.ConnectLAN(f.host, f.pod)
 	return f
 }
@@ -52,7 +52,7 @@ func (f *lanFixture) attachNIC(config types.DeviceConfig) {
 func (f *lanFixture) attachDevice(dev podtest.Device, config types.DeviceConfig) {
 	var err error
 	f.dev = dev
-	f.attached, err = f.Attach(f.tb.Context(), f.pod.Path, dev, 0, config)
+	f.attached, err = f.Attach(f.tb.Context(), f.pod.Path, dev, 0, config, nil)
 	require.NoError(f.tb, err)
 }
 

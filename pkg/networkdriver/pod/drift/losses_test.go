@@ -45,7 +45,7 @@ func routedConfig(policy bool) types.DeviceConfig {
 // scan does what the executor does periodically.
 func (f *lossFixture) scan() types.Loss {
 	if f.needsRestore() {
-		f.attached.Loss = f.survey.Restore(f.Mover, f.device)
+		f.attached.Loss = f.survey.RestoreLoss(f.Mover, f.device)
 	}
 	require.False(f.tb, f.needsRestore(), "the next scan has nothing to do")
 	return f.attached.Loss
@@ -170,7 +170,7 @@ func TestRoutesOutsideThePlanAreFollowed(t *testing.T) {
 	f.emptyOwnTables()
 	require.Contains(t, f.scan().Message, "has lost its route to 192.0.2.0/24 in")
 	f.attached.NetNS += "-unreadable"
-	require.Equal(t, claimdevices.ReasonRouteLost, f.survey.Restore(f.Mover, f.device).Reason)
+	require.Equal(t, claimdevices.ReasonRouteLost, f.survey.RestoreLoss(f.Mover, f.device).Reason)
 }
 
 func TestLossWhileTheAgentWasStoppedIsReported(t *testing.T) {

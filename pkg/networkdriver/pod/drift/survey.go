@@ -36,7 +36,7 @@ type Finding struct {
 	InPod bool
 	// Drift is the result of [links.Mover.RouteDrift].
 	Drift error
-	// NeedsRestore is true if the device needs [Survey.Restore]: its link has been down and is up again, or lacks
+	// NeedsRestore is true if the device needs [Survey.RestoreLoss]: its link has been down and is up again, or lacks
 	// something else than its attachment says.
 	NeedsRestore bool
 	// IsOutdated is true if the link has another MAC address or other learned addresses than its attachment.
@@ -92,8 +92,8 @@ type verdict struct {
 	pass *pass
 }
 
-// Listen subscribes to the kernel's events, until stop is called.
-func (s *Survey) Listen(m *links.Mover) (stop func()) {
+// FollowPods subscribes to the kernel's events, until stop is called.
+func (s *Survey) FollowPods(m *links.Mover) (stop func()) {
 	s.events.listen(m)
 	return func() { s.events.listen(nil) }
 }

@@ -57,17 +57,15 @@ func (m *Mover) HostIndex(ctx context.Context, dev types.Device) (int, error) {
 // fails, the link is back on the host with its original name, MTU, MAC address, alternative names and state. The error
 // is or wraps [*NameTakenError], [ErrLinkGone], [ErrLinkReplaced], [ErrHostNamespace] or the kernel's error.
 // See also [ErrPodConflict].
+//
+// If Attach fails after it has begun to move the link, it calls undo before the link returns to the host. undo may be
+// nil.
 func (m *Mover) Attach(
-	ctx context.Context, netnsPath string, dev types.Device, index int, config types.DeviceConfig,
-) (*types.Attachment, error) {
-	return m.AttachWithUndo(ctx, netnsPath, dev, index, config, func() {})
-}
-
-// AttachWithUndo is [Mover.Attach]. If that fails after it has begun to move the link, it calls undo before the link
-// returns to the host.
-func (m *Mover) AttachWithUndo(
 	ctx context.Context, netnsPath string, dev types.Device, index int, config types.DeviceConfig, undo func(),
 ) (*types.Attachment, error) {
+	if undo == nil {
+		undo = func() {}
+	}
 	config = routing.Silenced(config)
 	needsOwnMAC := func(err error) bool { return config.MACIsDerived && errors.Is(err, ErrPodConflict) && refusesMAC(err) }
 	att, err := m.attach(ctx, netnsPath, dev, index, config, func(err error) {

@@ -79,7 +79,7 @@ func (f *fixture) Attach(ctx context.Context, netns string, dev types.Device, co
 	if err != nil {
 		return nil, err
 	}
-	return f.Mover.Attach(ctx, netns, dev, index, config)
+	return f.Mover.Attach(ctx, netns, dev, index, config, nil)
 }
 
 func mac(tb testing.TB, s string) net.HardwareAddr {

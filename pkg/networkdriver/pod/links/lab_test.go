@@ -103,7 +103,7 @@ func TestLabRecreatedVF(t *testing.T) {
 	count, err := os.ReadFile(numVFs)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(numVFs, []byte("0"), 0o644))
-	_, err = f.Mover.Attach(f.ctx, f.pod.Path, dev, former, types.DeviceConfig{PodIfName: "net1"})
+	_, err = f.Mover.Attach(f.ctx, f.pod.Path, dev, former, types.DeviceConfig{PodIfName: "net1"}, nil)
 	require.ErrorIs(t, err, ErrLinkGone)
 	require.NoError(t, os.WriteFile(numVFs, count, 0o644))
 	require.Eventually(t, func() bool {
@@ -111,7 +111,7 @@ func TestLabRecreatedVF(t *testing.T) {
 		return err == nil && dev.ID.Matches(link)
 	}, wait, poll, "the VF gets no link")
 	dev = f.host.Prepared(dev, dev.Host.Name)
-	_, err = f.Mover.Attach(f.ctx, f.pod.Path, dev, former, types.DeviceConfig{PodIfName: "net1"})
+	_, err = f.Mover.Attach(f.ctx, f.pod.Path, dev, former, types.DeviceConfig{PodIfName: "net1"}, nil)
 	require.ErrorIs(t, err, ErrLinkReplaced)
 	require.Empty(t, f.pod.Names())
 	_, err = f.Attach(f.ctx, f.pod.Path, dev, types.DeviceConfig{PodIfName: "net1"})

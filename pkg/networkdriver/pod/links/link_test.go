@@ -66,7 +66,7 @@ func TestRefusedMACAndMTU(t *testing.T) {
 		require.Equal(t, 1500, f.host.Link("parent0").Attrs().MTU)
 	}
 
-	att, err := f.Mover.AttachWithUndo(f.ctx, f.pod.Path, dev, 0,
+	att, err := f.Mover.Attach(f.ctx, f.pod.Path, dev, 0,
 		types.DeviceConfig{MAC: parent.Host.MAC, MACIsDerived: true},
 		func() { t.Error("A VF would enter the pod outside its VLAN.") })
 	require.NoError(t, err, "no claim has asked for a derived address")

@@ -94,7 +94,7 @@ func TestAttachRefusesReplacedLink(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 1, index)
 	for _, former := range []int{0, 7} {
-		_, err = f.Mover.Attach(f.ctx, f.pod.Path, dev, former, types.DeviceConfig{PodIfName: "net1"})
+		_, err = f.Mover.Attach(f.ctx, f.pod.Path, dev, former, types.DeviceConfig{PodIfName: "net1"}, nil)
 		require.ErrorIs(t, err, ErrLinkReplaced)
 	}
 	require.Empty(t, f.requests.changes())
@@ -179,12 +179,12 @@ func TestUndoComesBeforeTheReturn(t *testing.T) {
 	undo := func() { inPod = append(inPod, f.pod.Names()...) }
 
 	// The kernel refuses a multicast address after it has moved the link.
-	_, err := f.Mover.AttachWithUndo(f.ctx, f.pod.Path, dev, 0, types.DeviceConfig{MAC: "01:00:5e:00:00:01"}, undo)
+	_, err := f.Mover.Attach(f.ctx, f.pod.Path, dev, 0, types.DeviceConfig{MAC: "01:00:5e:00:00:01"}, undo)
 	require.Error(t, err)
 	require.Equal(t, []string{"v0"}, inPod)
 	f.host.RequireRestored(dev)
 
-	_, err = f.Mover.AttachWithUndo(f.ctx, f.pod.Path, dev, 0, types.DeviceConfig{}, undo)
+	_, err = f.Mover.Attach(f.ctx, f.pod.Path, dev, 0, types.DeviceConfig{}, undo)
 	require.NoError(t, err)
 	require.Len(t, inPod, 1)
 }

@@ -55,7 +55,7 @@ func (f *fixture) listCluster(cidrs ...string) {
 // Attach moves the device's link. Only hardware needs its index, and these tests have none.
 func (f *fixture) Attach(ctx context.Context, netns string, dev types.Device, config types.DeviceConfig,
 ) (*types.Attachment, error) {
-	return f.Mover.Attach(ctx, netns, dev, 0, config)
+	return f.Mover.Attach(ctx, netns, dev, 0, config, nil)
 }
 
 // lanFixture is a node with one NIC, another host on its LAN, and a pod.
@@ -71,7 +71,7 @@ type lanFixture struct {
 
 func setupLAN(tb testing.TB) *lanFixture {
 	f := &lanFixture{fixture: setup(tb), tb: tb, survey: &drift.Survey{}}
-	tb.Cleanup(f.survey.Listen(f.Mover))
+	tb.Cleanup(f.survey.FollowPods(f.Mover))
 	f.neighbor = podtest.ConnectLAN(f.host, f.pod)
 	return f
 }

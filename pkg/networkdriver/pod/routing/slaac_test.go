@@ -122,9 +122,9 @@ func TestOnlyStableAddressesCount(t *testing.T) {
 	require.Equal(t, earlier, held)
 
 	prepared := types.Prepared{Device: f.dev, Config: config, Attachment: f.attached}
-	require.Zero(t, f.survey.Restore(f.Mover, prepared))
+	require.Zero(t, f.survey.RestoreLoss(f.Mover, prepared))
 	f.pod.IP("address flush dev net1 scope global")
-	require.Equal(t, claimdevices.ReasonAddressLost, f.survey.Restore(f.Mover, prepared).Reason)
+	require.Equal(t, claimdevices.ReasonAddressLost, f.survey.RestoreLoss(f.Mover, prepared).Reason)
 }
 
 func TestAdoptedAddressWorksBeforeAnyAdvertisement(t *testing.T) {

@@ -62,7 +62,7 @@ func (Node) CheckNetNS(string) error                                    { return
 func (Node) HoldNetNS(netns string) (string, func())                    { return netns, func() {} }
 
 func (Node) Validate(types.Device, types.DeviceConfig) error                         { return nil }
-func (Node) Listen() (stop func())                                                   { return func() {} }
+func (Node) FollowPods() (stop func())                                               { return func() {} }
 func (Node) RestoreLoss(types.Prepared) types.Loss                                   { return types.Loss{} }
 func (Node) LeaveVLAN(context.Context, string, row) error                            { return nil }
 func (Node) Rebind(_ context.Context, r row, _ func(row, string) error) (row, error) { return r, nil }

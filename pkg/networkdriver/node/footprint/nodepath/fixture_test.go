@@ -161,7 +161,7 @@ func (s *site) newPod(addresses ...string) *tables.DRAAllocation {
 	for _, a := range addresses {
 		row.Config.Joined.Addresses = append(row.Config.Joined.Addresses, netip.MustParsePrefix(a))
 	}
-	row.Attachment, err = s.mover().Attach(s.Context(), ns, row.PreparedDevice, 0, row.Config)
+	row.Attachment, err = s.mover().Attach(s.Context(), ns, row.PreparedDevice, 0, row.Config, nil)
 	require.NoError(s, err)
 	row.Attachment.NetNS = ns
 	return row

@@ -223,7 +223,7 @@ func (s *site) config(n int) types.DeviceConfig {
 }
 
 func (s *site) attach(row *tables.DRAAllocation) {
-	found, err := s.mover.Attach(s.t.Context(), s.pod, row.PreparedDevice, 0, row.Config)
+	found, err := s.mover.Attach(s.t.Context(), s.pod, row.PreparedDevice, 0, row.Config, nil)
 	require.NoError(s.t, err)
 	row.Attachment = found
 }
