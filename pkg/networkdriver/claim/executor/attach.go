@@ -105,11 +105,11 @@ func (e *Executor) enter(ctx context.Context, claims []kubetypes.UID, moves []*m
 ) error {
 	if err := e.checkRuntime(moves, s); err != nil {
 		cancelAll(confirming)
-		e.takeOver(ctx, confirming, moves)
+		awaitConfirmations(ctx, confirming, moves)
 		return err
 	}
 	stopWatching := e.watchForDelay(claims, moves, s, caller)
-	e.takeOver(ctx, confirming, moves)
+	awaitConfirmations(ctx, confirming, moves)
 	err := e.moveAll(ctx, moves, s)
 	openedEarly := stopWatching()
 	if err == nil {

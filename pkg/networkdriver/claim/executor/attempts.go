@@ -21,7 +21,7 @@ var errSandboxStopped = errors.New("the sandbox stopped while its devices were b
 // second caller shares its result instead of queueing another attach, and stopping the sandbox cancels the attach.
 // It also tracks the confirmations, which are the first part of an attach.
 type attempts struct {
-	mu   sync.Mutex // guards list
+	mu   sync.Mutex // guards list, and the results of its attempts
 	list []*attempt
 }
 
@@ -30,9 +30,10 @@ type attempt struct {
 	// confirms is the claim of a confirmation, whose sandbox names only the pod. It is empty for an attach.
 	confirms kubetypes.UID
 	cancel   context.CancelCauseFunc
-	// done is closed after err is set.
-	done chan struct{}
-	err  error
+	// done is closed after an attach has set err, or a confirmation has added all of its results.
+	done    chan struct{}
+	err     error
+	results []confirmResult
 }
 
 // run calls attach with a context that [attempts.cancel] ends.
@@ -50,6 +51,12 @@ func (l *attempts) begin(ctx context.Context, s types.Sandbox, confirms kubetype
 	defer l.mu.Unlock()
 	l.list = append(l.list, a)
 	return ctx, a
+}
+
+func (l *attempts) addResult(a *attempt, result confirmResult) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a.results = append(a.results, result)
 }
 
 func (l *attempts) end(a *attempt) {

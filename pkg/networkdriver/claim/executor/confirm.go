@@ -5,8 +5,10 @@ package executor
 
 // This file runs the address steps before the pod has a sandbox, so that its attach need not wait for the network.
 //
-// A confirmation begins under its claim's lock, and then has the claim's devices and rows to itself without the lock.
-// Executor.Lock waits for a running confirmation. The attach first lets the runtime continue, and waits after that.
+// A confirmation begins under its claim's lock, and then has the claim's devices to itself without the lock. It ends
+// with a [confirmResult] for each device, and stores that in the table for a later attach. Executor.Lock waits for a
+// running confirmation. An attach that finds one running first lets the runtime continue, then waits, and stores the
+// results in the rows that it has already read.
 
 import (
 	"cmp"
@@ -34,6 +36,27 @@ const (
 	// forwardingTime is how long a bridge port may take to forward, unless spanning tree holds it back.
 	forwardingTime = time.Second
 )
+
+// confirmResult is all that a confirmation has changed about one device.
+type confirmResult struct {
+	// row identifies the device.
+	row *tables.DRAAllocation
+	// device is the prepared device, which may have been set up again.
+	device types.Device
+	// network has the lease and the addresses that the steps have chosen.
+	network *types.Network
+	state   tables.State
+	// validUntil is zero unless all steps have succeeded.
+	validUntil time.Time
+}
+
+// storeIn is the only way by which a result reaches a row, whether that of the table or that of an attach.
+func (c confirmResult) storeIn(row *tables.DRAAllocation) {
+	row.PreparedDevice = c.device
+	row.Config.Joined = c.network
+	row.State = c.state
+	row.Progress.ConfirmedUntil = c.validUntil
+}
 
 // ConfirmAddresses gets the leases of a prepared claim and probes its addresses, in a temporary network namespace. It
 // returns once the devices have their addresses, and the probes go on while the runtime builds the sandbox. If the pod's
@@ -92,7 +115,9 @@ func (e *Executor) beginConfirmation(ctx context.Context, held *Claim, sandboxes
 		concurrently(moves, func(m *move) {
 			var once sync.Once
 			answer := func(err error) { once.Do(func() { answers <- err }) }
-			answer(e.confirm(ctx, m, podWaits, func() { answer(nil) }))
+			result, err := e.confirm(ctx, m, podWaits, func() { answer(nil) })
+			e.attempts.addResult(running, result)
+			answer(err)
 		})
 	})()
 	return answers
@@ -127,9 +152,9 @@ func (e *Executor) mayHaveSandbox(pod kubetypes.UID, sandboxesOf SandboxesOf) bo
 	return err != nil || slices.ContainsFunc(sandboxes, e.Alive)
 }
 
-// confirm runs the steps of one device and records the result in its row. It calls letGo, perhaps several times, once
-// the pod may get its sandbox. It returns an error if the pod must not.
-func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo func()) error {
+// confirm runs the steps of one device, and returns the result that it has stored in the table. It calls letGo, perhaps
+// several times, once the pod may get its sandbox. It also returns an error if the pod must not.
+func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo func()) (confirmResult, error) {
 	steps := e.addressSteps(m.now)
 	lacksAddress := len(sourcesAmong(steps)) > 0
 	addressed := func() {
@@ -141,12 +166,14 @@ func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo fu
 	if !lacksAddress {
 		addressed()
 	}
+	var validUntil time.Time
 	var stepErr error
 	err := e.outsidePod(ctx, m, func() {
 		if !e.canConfirm(ctx, m.now, lacksAddress) {
 			return
 		}
-		if stepErr = e.runAhead(ctx, m, steps, addressed); stepErr == nil {
+		validUntil, stepErr = e.runAhead(ctx, m, steps, addressed)
+		if stepErr == nil {
 			letGo()
 		}
 	})
@@ -154,23 +181,28 @@ func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo fu
 		e.log.Info("Cannot confirm a device's addresses before the pod has a sandbox",
 			"device", m.row.DeviceName, "pod", m.row.Pod(), "error", err)
 	}
-	m.err = cmp.Or(m.err, stepErr)
+	if m.err == nil {
+		m.err = stepErr
+	}
+	result := confirmResult{
+		row: m.row, device: m.now.PreparedDevice, network: m.now.Config.Joined, state: m.now.State,
+		validUntil: validUntil,
+	}
 	e.editOrLog(m.row, func(r *tables.DRAAllocation) {
-		r.PreparedDevice = m.now.PreparedDevice
-		r.Config.Joined = m.now.Config.Joined
-		r.State = m.now.State
+		result.storeIn(r)
 		setError(r, m.err)
 		r.PodFault = isPodFault(m.err)
 	})
 	if lacksAddress {
-		return firstError([]*move{m})
+		return result, firstError([]*move{m})
 	}
-	return nil
+	return result, nil
 }
 
-// runAhead runs the steps in a temporary network namespace, and records until when the attach can rely on them. It calls
-// addressed once no source is left to run.
-func (e *Executor) runAhead(ctx context.Context, m *move, steps []AddressStep, addressed func()) error {
+// runAhead runs the steps in a temporary network namespace, and returns until when the attach can rely on them. It
+// calls addressed once no source is left to run. The table shows its progress at once, because an attach may begin before
+// the device is back, and must know whether it has to wait for the network.
+func (e *Executor) runAhead(ctx context.Context, m *move, steps []AddressStep, addressed func()) (time.Time, error) {
 	save := func(network *types.Network) error {
 		next := m.now.With(func(r *tables.DRAAllocation) { r.Config.Joined = network })
 		if err := e.deps.Journal.Save(next, true); err != nil {
@@ -183,7 +215,7 @@ func (e *Executor) runAhead(ctx context.Context, m *move, steps []AddressStep, a
 	for n, step := range steps {
 		if err := step.Run(ctx, m.now, save); err != nil {
 			e.abandon(ctx, m, sourcesAmong(steps))
-			return addressStepError{err}
+			return time.Time{}, addressStepError{err}
 		}
 		if len(sourcesAmong(steps[n+1:])) == 0 {
 			addressed()
@@ -193,11 +225,12 @@ func (e *Executor) runAhead(ctx context.Context, m *move, steps []AddressStep, a
 	for _, source := range sourcesAmong(steps) {
 		limits = append(limits, source.ValidUntil(m.now))
 	}
+	validUntil := slices.MinFunc(limits, time.Time.Compare)
 	e.editOrLog(m.row, func(r *tables.DRAAllocation) {
 		setError(r, nil)
-		r.Progress.ConfirmedUntil = slices.MinFunc(limits, time.Time.Compare)
+		r.Progress.ConfirmedUntil = validUntil
 	})
-	return nil
+	return validUntil, nil
 }
 
 func (e *Executor) abandon(ctx context.Context, m *move, sources []AddressSource) {
@@ -220,22 +253,19 @@ func (e *Executor) canConfirm(ctx context.Context, row *tables.DRAAllocation, ha
 	return !packet.IsNotReady(err) || errors.Is(err, packet.ErrNoCarrier) && hasSource
 }
 
-// takeOver waits for the confirmations that were running when the moves began, and adopts their results. The end of
-// the context cancels them.
-func (e *Executor) takeOver(ctx context.Context, running []*attempt, moves []*move) {
+// awaitConfirmations waits for the confirmations that were running when the moves began, and stores their results in
+// the moves. The end of the context cancels them.
+func awaitConfirmations(ctx context.Context, running []*attempt, moves []*move) {
 	if len(running) == 0 {
 		return
 	}
 	defer context.AfterFunc(ctx, panics.Guard(func() { cancelAll(running) }))()
 	for _, a := range running {
 		<-a.done
-	}
-	for _, m := range moves {
-		if row := e.existing(m.row); row != nil {
-			m.now.PreparedDevice = row.PreparedDevice
-			m.now.Config.Joined = row.Config.Joined
-			m.now.State = row.State
-			m.now.Progress.ConfirmedUntil = row.Progress.ConfirmedUntil
+		for _, result := range a.results {
+			if m := moveOf(result.row, moves); m != nil {
+				result.storeIn(m.now)
+			}
 		}
 	}
 }
@@ -256,12 +286,15 @@ func (e *Executor) outsidePod(ctx context.Context, m *move, use func()) error {
 	// Some sysctls change the whole namespace, and the claims of one network can have different ones.
 	settings := m.now.Config.LinkSettings()
 	purpose := fmt.Sprint(m.now.Config.Network, settings.SysctlIPv4, settings.SysctlIPv6)
-	return e.deps.Interfaces.InTemporaryNetNS(purpose, func(netns string) (err error) {
+	return e.deps.Interfaces.InTemporaryNetNS(purpose, func(netns string) error {
 		e.verifyBeforeMove(ctx, []*move{m})
 		if m.err == nil {
 			e.moveIn(ctx, m, types.Sandbox{NetNS: netns})
 		}
-		if err, m.err = m.err, nil; err != nil {
+		if m.err != nil {
+			// The attach makes the same move and reports its own failure, so the row does not get this one.
+			err := m.err
+			m.err = nil
 			return err
 		}
 		use()

@@ -56,7 +56,8 @@ func (s *Survey) Attached(m *links.Mover, a *types.Attachment) {
 	}
 }
 
-// RestoreLoss makes one attempt to add what the kernel has dropped from the device's link. It returns what remains lost.
+// RestoreLoss makes one attempt to add what the kernel has dropped from the device's link. It returns what remains
+// lost.
 func (s *Survey) RestoreLoss(m *links.Mover, p types.Prepared) types.Loss {
 	var found shortfall
 	err := m.WithPod(p.Attachment.NetNS, func(host, pod *nic.Place) (err error) {
