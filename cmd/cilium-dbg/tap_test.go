@@ -95,8 +95,9 @@ func newTapped(t *testing.T) *tapped {
 	c.table, err = tables.NewAllocationTable(c.db)
 	require.NoError(t, err)
 	c.row = &tables.DRAAllocation{
-		DeviceName: "a", PodUID: "db", PodName: "db", ClaimNamespace: "default", PreparedDevice: &sriov.Device{KernelIfaceName: "v"},
-		Config: types.DeviceConfig{Network: "storage"}, Attachment: &types.Attachment{NetNS: c.pod, IfName: "net1", IfIndex: link.Index},
+		DeviceName: "a", PodUID: "db", PodName: "db", ClaimNamespace: "default",
+		PreparedDevice: &sriov.VFDevice{KernelIfaceName: "v"},
+		Config:         types.DeviceConfig{Network: "storage"}, Attachment: &types.Attachment{NetNS: c.pod, IfName: "net1", IfIndex: link.Index},
 	}
 	c.store(c.row)
 	routes := debug.NewHandler(c.db, nil)

@@ -154,7 +154,7 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 		return slices.Contains([]string{"eth0", "eth1", "ens1f0", "default"}, nic) || nic == "eth2" && n.Name == "node1"
 	}
 	status := v2alpha1.CiliumNetworkDriverNodeConfigStatus{ObservedGeneration: n.Generation, DriverName: n.Spec.DriverName}
-	merged := wishes.Merge(n, wishes.Node{NICs: map[string]string{v2alpha1.DefaultParent: "eth0"}})
+	merged := wishes.Merge(n, wishes.NodeFacts{NICs: map[string]string{v2alpha1.DefaultParent: "eth0"}})
 	for _, o := range merged.Outcomes {
 		s := v2alpha1.WishStatus{Key: o.Wish.Key, Pool: o.Pool, Skipped: o.Skipped}
 		nic := wishes.PortOf(&o.Wish).NIC

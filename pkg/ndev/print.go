@@ -114,12 +114,12 @@ const (
 type column struct {
 	name string
 	in   layout
-	cell func(*inventory.Device) string
+	cell func(*inventory.ListedDevice) string
 }
 
 // ofUse returns a cell function that yields "" for an unused device.
-func ofUse(text func(*inventory.Use) string) func(*inventory.Device) string {
-	return func(d *inventory.Device) string {
+func ofUse(text func(*inventory.Use) string) func(*inventory.ListedDevice) string {
+	return func(d *inventory.ListedDevice) string {
 		if d.Use == nil {
 			return ""
 		}
@@ -128,7 +128,7 @@ func ofUse(text func(*inventory.Use) string) func(*inventory.Device) string {
 }
 
 // knownHealth does not call a device "ok" whose pod may be stuck.
-func knownHealth(d *inventory.Device) string {
+func knownHealth(d *inventory.ListedDevice) string {
 	if d.State == inventory.StateAllocated && len(d.Problems) == 0 {
 		return ""
 	}
@@ -136,7 +136,7 @@ func knownHealth(d *inventory.Device) string {
 }
 
 // withoutShareID returns the name of a subinterface's parent, or that of any other device.
-func withoutShareID(d *inventory.Device) string {
+func withoutShareID(d *inventory.ListedDevice) string {
 	if d.Use == nil {
 		return d.Device
 	}
@@ -146,14 +146,14 @@ func withoutShareID(d *inventory.Device) string {
 var shareID = regexp.MustCompile(`-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
 var columns = []column{
-	{"NODE", both, func(d *inventory.Device) string { return d.Node }},
-	{"POOL", both, func(d *inventory.Device) string { return d.Pool }},
+	{"NODE", both, func(d *inventory.ListedDevice) string { return d.Node }},
+	{"POOL", both, func(d *inventory.ListedDevice) string { return d.Pool }},
 	{"DEVICE", narrow, withoutShareID},
-	{"DEVICE", wide, func(d *inventory.Device) string { return d.Device }},
-	{"MANAGER", wide, func(d *inventory.Device) string { return d.Manager }},
-	{"PF", wide, func(d *inventory.Device) string { return d.PF }},
-	{"HOST-INTERFACE", wide, func(d *inventory.Device) string { return d.HostInterface }},
-	{"STATE", both, func(d *inventory.Device) string { return d.State }},
+	{"DEVICE", wide, func(d *inventory.ListedDevice) string { return d.Device }},
+	{"MANAGER", wide, func(d *inventory.ListedDevice) string { return d.Manager }},
+	{"PF", wide, func(d *inventory.ListedDevice) string { return d.PF }},
+	{"HOST-INTERFACE", wide, func(d *inventory.ListedDevice) string { return d.HostInterface }},
+	{"STATE", both, func(d *inventory.ListedDevice) string { return d.State }},
 	{"CLAIM", wide, ofUse(func(u *inventory.Use) string { return u.Namespace + "/" + u.Claim })},
 	{"REQUEST", wide, ofUse(func(u *inventory.Use) string { return u.Request })},
 	{"POD", both, ofUse((*inventory.Use).PodName)},
@@ -209,7 +209,7 @@ func (p *printing) diagnosis(streams genericiooptions.IOStreams, s *diagnosis.Di
 
 // table prints devices in columns. It makes two passes instead of storing the cells, because there may be very many
 // devices.
-func (p *printing) table(w io.Writer, devices []inventory.Device) error {
+func (p *printing) table(w io.Writer, devices []inventory.ListedDevice) error {
 	var shown []column
 	for _, c := range columns {
 		if c.in == both || (c.in == wide) == (p.output == "wide") {
@@ -249,7 +249,7 @@ func (p *printing) table(w io.Writer, devices []inventory.Device) error {
 	return out.Flush()
 }
 
-func cell(c column, d *inventory.Device) string {
+func cell(c column, d *inventory.ListedDevice) string {
 	if text := c.cell(d); text != "" {
 		return advice.Safe(text)
 	}

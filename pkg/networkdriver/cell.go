@@ -71,7 +71,7 @@ var Cell = cell.Module(
 
 // ownKinds returns the driver's own kinds of devices, in the order in which their managers start.
 func ownKinds(managers *netmanager.Host, cilium *ciliumvlan.Detector) []device.Kind {
-	bindings := &vfio.Node{}
+	bindings := &vfio.NodeState{}
 	return []device.Kind{
 		sriov.Kind(managers, bindings),         // SR-IOV virtual functions (VFs), and their VLANs
 		dummy.Kind(),                           // dummy interfaces, for tests

@@ -323,7 +323,7 @@ func (s *session) buildAllocation(managers []device.Manager, addresses addressin
 	exec := s.buildExecutor(managers, addresses, annotations.Read)
 	s.numa = &numa.Checker{
 		Sysfs: a.Config.SysfsPath, Remark: exec.Remark,
-		DevicesOf: func(pod kubetypes.UID) []numa.Device { return s.NUMADevices(driver, pod) },
+		DevicesOf: func(pod kubetypes.UID) []numa.PodDevice { return s.NUMADevices(driver, pod) },
 	}
 	s.hooks = nri.New(nri.Params{
 		Logger: s.log, Events: a.Events, Devices: exec, PreparedPods: exec.PreparedPods,
@@ -338,7 +338,7 @@ func (s *session) buildAllocation(managers []device.Manager, addresses addressin
 		Logger: s.log, Executor: exec, Claims: s.Returning, Managers: managers, Observer: s.writer,
 		Journal: s.Journal, DriverName: driver, NodeName: s.NodeName, BootID: a.bootID, Reservations: s.Reservations,
 		Networks: addresses.resolver, Pools: s.Pools, Classes: classes, Addresses: s.IPAM, Restored: s.noteRestored,
-		NICs: func(names []string) (wishes.Node, error) { return nodestate.ReadNICs(s.log, names, nil) },
+		NICs: func(names []string) (wishes.NodeFacts, error) { return nodestate.ReadNICs(s.log, names, nil) },
 	})
 	s.Startup = &allocation.Startup{
 		Restorer: restorer, Journal: s.Journal, Mover: s.mover, Pods: s.listPods, FromLast: fromLast,

@@ -224,7 +224,9 @@ func (s *session) serveChecks(ctx context.Context, _ cell.Health) error {
 	tester := devicecheck.New(devicecheck.Params{
 		Logger: s.log, DB: s.DB, Devices: s.Devices, Faults: s.agent.Faults, Managers: s.manager.Restorer.Managers,
 		Admission: s.manager.Admission, Executor: s.manager.Executor, Journal: s.Journal, HostIndex: s.mover.HostIndex,
-		OpenNode:  func() (devicecheck.Node, error) { return conformance.NewHost(s.log, s.agent.Config.SysfsPath, s.mover) },
+		OpenNode: func() (devicecheck.OpenedNode, error) {
+			return conformance.NewHost(s.log, s.agent.Config.SysfsPath, s.mover)
+		},
 		Unpublish: s.checked.Set, NoRebind: s.agent.Config.RenewInterfaces == renewNever,
 	})
 	s.Tester.Store(tester)

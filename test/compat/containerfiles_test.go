@@ -38,7 +38,7 @@ func openGate(t *testing.T) string {
 	require.NoError(t, newCDIFiles(t, root).OpenGate(cdi.Gate{
 		Claim: claimUID, ClaimName: "team-a/app-net", Pod: "team-a/app", Sandbox: "sandbox1", NetNS: ownNetNS,
 		Requests: []string{"lan", "dpdk/first"},
-		Hardware: []gatehook.Device{{Bus: "pci", Name: "0000:03:00.1"}},
+		Hardware: []gatehook.BusDevice{{Bus: "pci", Name: "0000:03:00.1"}},
 		Exposed: []cdi.Exposed{{Request: "dpdk/first", PodClaim: "net", Exposure: types.Exposure{
 			Address: "0000:03:00.2", Nodes: []string{"/dev/vfio/42", "/dev/vfio/vfio"}, IOMMUGroup: new(int64(42)),
 		}}},

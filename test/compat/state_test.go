@@ -41,9 +41,9 @@ func openJournal(t *testing.T, samples ...sample) *journal.Journal {
 }
 
 // restoreDevice decodes a device with its manager. The sysfs is empty, so all that is known comes from the data.
-func restoreDevice(t *testing.T, manager types.DeviceManagerType, data []byte, from device.Store) device.Device {
+func restoreDevice(t *testing.T, manager types.DeviceManagerType, data []byte, from device.Store) device.Extended {
 	managers := netmanager.New("")
-	bindings := &vfio.Node{}
+	bindings := &vfio.NodeState{}
 	for _, kind := range []device.Kind{
 		sriov.Kind(managers, bindings), netdev.Kind(managers, bindings), dummy.Kind(),
 		subinterface.Macvlan(managers, nil), subinterface.IPvlan(managers, nil), subinterface.Bridge(managers, nil),

@@ -120,7 +120,7 @@ func (a *audited) read(device resourceapi.AllocatedDeviceStatus) error {
 }
 
 func (e *T) auditPlugin(of func(pod string) *audited) {
-	var list struct{ Items []inventory.Device }
+	var list struct{ Items []inventory.ListedDevice }
 	require.NoError(e, json.Unmarshal([]byte(e.mustShell("kubectl-ndev -o json 2>/dev/null")), &list))
 	for _, d := range list.Items {
 		if d.Use != nil {

@@ -25,7 +25,7 @@ func (e *T) testNdev() {
 	e.pod("blue1", "node1", "blue")
 	e.waitRunning("blue1")
 
-	byDevice := map[string]inventory.Device{}
+	byDevice := map[string]inventory.ListedDevice{}
 	var list inventory.DeviceList
 	// The agent writes the claim status shortly after it attaches the device.
 	e.eventually("kubectl ndev", func() string {

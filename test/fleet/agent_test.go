@@ -216,7 +216,7 @@ func (c *cluster) connect(requests *requests) (*rest.Config, *connrotation.Diale
 
 // vf is a fake device with the attributes of a VF.
 type vf struct {
-	*claimtest.Device
+	*claimtest.FakeDevice
 	number int
 }
 
@@ -230,7 +230,7 @@ func (a *agent) addDevices() {
 	txn := a.node.DB.WriteTxn(a.node.Devices)
 	defer txn.Commit()
 	for i := range devices {
-		dev := vf{&claimtest.Device{Host: a.node.Host, Name: deviceName(i)}, i}
+		dev := vf{&claimtest.FakeDevice{Host: a.node.Host, Name: deviceName(i)}, i}
 		_, _, err := a.node.Devices.Insert(txn, &tables.DRADevice{Name: dev.Name, Manager: types.DeviceManagerTypeSRIOV, Dev: dev})
 		require.NoError(a.node.T, err)
 	}

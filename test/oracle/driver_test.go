@@ -111,7 +111,7 @@ func admit(c *testCase) (node v2alpha1.CiliumNetworkDriverNodeConfigSpec, claims
 
 // prepare finds the device of the pod's i-th claim in the converted pools, and prepares it.
 func prepare(t *testing.T, node v2alpha1.CiliumNetworkDriverNodeConfigSpec, claim dryrun.Device, i int,
-) (device.Device, error) {
+) (device.Extended, error) {
 	filter := node.Pools[slices.IndexFunc(node.Pools, func(p v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
 		return strings.HasPrefix(claim.Class, p.PoolName+".") || strings.HasPrefix(claim.Class, p.PoolName+"-red-")
 	})].Filter
@@ -166,7 +166,7 @@ func discover(ctx context.Context, node v2alpha1.CiliumNetworkDriverNodeConfigSp
 }
 
 // newHostNIC returns a veth in place of a prepared physical NIC, because the manager of those publishes only hardware.
-func newHostNIC(t *testing.T, name string) device.Device {
+func newHostNIC(t *testing.T, name string) device.Extended {
 	link, err := netlink.LinkByName(name)
 	require.NoError(t, err)
 	require.NoError(t, netlink.LinkSetAlias(link, name))
@@ -175,7 +175,7 @@ func newHostNIC(t *testing.T, name string) device.Device {
 	defer host.Close()
 	addressing, err := host.Addressing(link.Attrs().Index)
 	require.NoError(t, err)
-	return devicetest.Device{Description: device.Info{
+	return devicetest.FakeDevice{Description: device.Info{
 		Name: name, KernelIfName: name, Addressing: addressing,
 	}, ID: nic.Identity{Kind: "veth", Index: link.Attrs().Index, Alias: name}}
 }

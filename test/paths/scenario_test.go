@@ -270,7 +270,7 @@ func (s scenario) attach(t *testing.T, site *site, pod string) attachment {
 		settings.ClusterCIDRs = clusterRanges()
 	}
 	mover := links.New(slog.New(slog.DiscardHandler), settings)
-	dev := devicetest.Device{Description: device.Info{Name: "lan", KernelIfName: "lan"}, ID: id}
+	dev := devicetest.FakeDevice{Description: device.Info{Name: "lan", KernelIfName: "lan"}, ID: id}
 	attached, err := mover.Attach(t.Context(), pod, dev, 0, config, nil)
 	require.NoError(t, err)
 	a := attachment{mover, types.Prepared{Device: dev, Config: config, Attachment: attached}}

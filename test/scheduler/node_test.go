@@ -119,7 +119,7 @@ func slicesOf(node string, all []pool, down string) (published []*resourceapi.Re
 // devicesOf returns the VFs of the node's n-th port, or the port itself.
 func devicesOf(n int, port string, vfs int) (devices []*tables.DRADevice) {
 	if vfs == 0 {
-		nic := &discoverytest.Device{Name: fmt.Sprint("nic", n),
+		nic := &discoverytest.FakeDevice{Name: fmt.Sprint("nic", n),
 			Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
 				"kernelIfName": {StringValue: &port}, "rdma": {BoolValue: new(true)},
 				deviceattribute.StandardDeviceAttributePCIeRoot: {StringValue: root(n)},
@@ -128,7 +128,7 @@ func devicesOf(n int, port string, vfs int) (devices []*tables.DRADevice) {
 		return []*tables.DRADevice{{Name: nic.Name, Manager: nic.Manager, Dev: nic}}
 	}
 	for i := range vfs {
-		vf := &sriov.Device{
+		vf := &sriov.VFDevice{
 			Addr: fmt.Sprintf("0000:%02x:%02x.%d", n+1, i/8, i%8), KernelIfaceName: fmt.Sprintf("%sv%d", port, i), MTU: 1500,
 			MAC: fmt.Sprintf("02:00:00:00:%02x:%02x", n, i), PFName: port, VFID: i, Vendor: "0x15b3", DeviceID: "0x101e",
 			Driver: "mlx5_core", PCIeRoot: *root(n), IOMMUGroup: new(int64(n*vfs + i)), NUMANode: new(int64(0)),

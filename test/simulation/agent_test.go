@@ -139,7 +139,7 @@ func (s *sim) startAgent() {
 		Managers: []agentdevice.Manager{manager{kernel: s.kernel}, virtualManager{}},
 		Journal:  restoredJournal{a.journal, node}, DriverName: driverName, NodeName: nodeName, BootID: s.bootID,
 		Networks: a.resolver, Pools: node, Classes: &claimtest.Networks{}, Addresses: a.allocator,
-		NICs: func(names []string) (wishes.Node, error) { return nodestate.ReadNICs(log, names, nil) },
+		NICs: func(names []string) (wishes.NodeFacts, error) { return nodestate.ReadNICs(log, names, nil) },
 	}))
 	checker := admission.New(fakenode.Complete(admission.Params{
 		Logger: log, DB: a.db, Devices: a.devices, Allocations: a.allocations, Reservations: a.Reservations, Node: exec,

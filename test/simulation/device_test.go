@@ -48,7 +48,7 @@ type original struct {
 	Rebound bool `json:"rebound,omitempty"`
 }
 
-var _ agentdevice.Device = &device{}
+var _ agentdevice.Extended = &device{}
 
 func (d *device) Info() agentdevice.Info {
 	info := agentdevice.Info{

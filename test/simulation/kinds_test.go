@@ -144,7 +144,7 @@ func (p parent) Merge(types.Device) types.Device { return p }
 func (p parent) Info() agentdevice.Info {
 	info := p.device.Info()
 	info.Shares = shareCount
-	info.NewShare = func(name, _ string) agentdevice.Device {
+	info.NewShare = func(name, _ string) agentdevice.Extended {
 		return &device{Name: name, Kernel: name, Virtual: true, Share: true, note: note{On: sharedNIC}}
 	}
 	return info

@@ -74,7 +74,7 @@ type ClaimState struct {
 	Requests   []Request   `json:"requests,omitempty"`
 	Parameters []Parameter `json:"parameters,omitempty"`
 	// Devices lists the allocated devices.
-	Devices []inventory.Device `json:"devices,omitempty"`
+	Devices []inventory.ListedDevice `json:"devices,omitempty"`
 	// ReservedFor are the pods that may use the claim.
 	ReservedFor []string `json:"reservedFor,omitempty"`
 	// templateNetworks are those whose classes the template requests, while there is no claim.

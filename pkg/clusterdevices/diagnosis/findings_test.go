@@ -117,7 +117,7 @@ func TestFindings(t *testing.T) {
 			use := useWith(c.state == "Attached", prepared, c.message)
 			d := &diagnoser{
 				Diagnosis: &Diagnosis{Claims: []ClaimState{
-					{PodClaim: "net", Containers: []string{"app"}, Devices: []inventory.Device{
+					{PodClaim: "net", Containers: []string{"app"}, Devices: []inventory.ListedDevice{
 						{Driver: "d", State: c.state, Use: use}, {Driver: "gpu"},
 					}},
 				}},

@@ -17,7 +17,7 @@ import (
 )
 
 // kindOfCondition tells what a pod or its claim can cause at will from the faults of a device and its network.
-func (t *diagnoser) kindOfCondition(d *inventory.Device, p inventory.Problem) Kind {
+func (t *diagnoser) kindOfCondition(d *inventory.ListedDevice, p inventory.DeviceProblem) Kind {
 	if claimdevices.WeightOf(p.Value) == claimdevices.Mistake {
 		return Mistake
 	}
@@ -25,7 +25,7 @@ func (t *diagnoser) kindOfCondition(d *inventory.Device, p inventory.Problem) Ki
 	case claimdevices.ReasonInterfaceDown, claimdevices.ReasonRouteLost:
 		return Mistake
 	case claimdevices.ReasonNotReachableFromNode: // A pod can move its interface, or choose an address that another has.
-		isDuplicate := func(p inventory.Problem) bool { return p.Name == claimdevices.ConditionUniqueAddresses }
+		isDuplicate := func(p inventory.DeviceProblem) bool { return p.Name == claimdevices.ConditionUniqueAddresses }
 		if d.State == "Moved" || slices.ContainsFunc(d.Problems, isDuplicate) {
 			return Mistake
 		}
@@ -56,7 +56,7 @@ func firstAddress(message string) netip.Addr {
 }
 
 // statusOf returns a device's entry in its claim's status, or an empty one.
-func (t *diagnoser) statusOf(d *inventory.Device) *resourceapi.AllocatedDeviceStatus {
+func (t *diagnoser) statusOf(d *inventory.ListedDevice) *resourceapi.AllocatedDeviceStatus {
 	for _, claim := range t.claims {
 		if claim == nil || claim.Name != d.Use.Claim {
 			continue

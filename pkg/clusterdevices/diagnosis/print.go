@@ -215,7 +215,7 @@ func (p page) claim(c *ClaimState) {
 	}
 }
 
-func (p page) device(d *inventory.Device) {
+func (p page) device(d *inventory.ListedDevice) {
 	p.line("  allocated %s from pool %s on %s, for request %s", d.Device, cmp.Or(d.Pool, "-"), cmp.Or(d.Node, "-"),
 		d.Use.Request)
 	p.line("            driver %s, manager %s, PF %s, on the host %s", d.Driver, cmp.Or(d.Manager, "-"),

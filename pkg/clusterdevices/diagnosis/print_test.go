@@ -23,7 +23,7 @@ func TestExemptionsArePrintedAsNotes(t *testing.T) {
 		metav1.Condition{Type: "SpoofingPossible", Status: metav1.ConditionTrue, Reason: "PodCapabilities", Message: "it can\nFix: reboot"},
 		metav1.Condition{Type: "PolicyEnforced", Status: metav1.ConditionFalse, Reason: "Bypassable", Message: "it can too"},
 	)
-	d := Diagnosis{Claims: []ClaimState{{Devices: []inventory.Device{{Use: use}}}}}
+	d := Diagnosis{Claims: []ClaimState{{Devices: []inventory.ListedDevice{{Use: use}}}}}
 	for _, wide := range []bool{false, true} {
 		var out strings.Builder
 		require.NoError(t, d.Print(&out, wide, time.Now()))
@@ -35,7 +35,7 @@ func TestExemptionsArePrintedAsNotes(t *testing.T) {
 func TestLimitIsPrinted(t *testing.T) {
 	printed := func(wide bool, egress, ingress uint64) string {
 		use := &inventory.Use{Message: "interface net1 is in the pod", EgressLimit: egress, IngressLimit: ingress}
-		d := Diagnosis{Claims: []ClaimState{{Devices: []inventory.Device{{Use: use}}}}}
+		d := Diagnosis{Claims: []ClaimState{{Devices: []inventory.ListedDevice{{Use: use}}}}}
 		var out strings.Builder
 		require.NoError(t, d.Print(&out, wide, time.Now()))
 		return out.String()
@@ -48,12 +48,12 @@ func TestLimitIsPrinted(t *testing.T) {
 func TestDropsAndPoliciesArePrinted(t *testing.T) {
 	const cause = "20 packets from 10.1.0.99 were dropped, because that is not this pod's address"
 	printed := func(fix string) string {
-		device := inventory.Device{Node: "node1", Use: useReporting(
+		device := inventory.ListedDevice{Node: "node1", Use: useReporting(
 			metav1.Condition{Type: "Ready", Status: metav1.ConditionTrue, Message: "interface net1 is in the pod"},
 			metav1.Condition{Type: "PolicyEnforced", Status: metav1.ConditionTrue, Reason: "Enforced", Message: "the pod is isolated by db"},
 		)}
-		d := &diagnoser{Diagnosis: &Diagnosis{Claims: []ClaimState{{Devices: []inventory.Device{device}}}}}
-		d.reportCondition(&device, inventory.Problem{
+		d := &diagnoser{Diagnosis: &Diagnosis{Claims: []ClaimState{{Devices: []inventory.ListedDevice{device}}}}}
+		d.reportCondition(&device, inventory.DeviceProblem{
 			Name: "FramesDropped", Value: "ForeignSource", Message: problem.Sprintf(cause).Fix("%s", fix),
 		})
 		var out strings.Builder

@@ -83,7 +83,7 @@ func addsNetAdmin(c corev1.Container) bool {
 }
 
 // commandsForNIC returns the agent's fixes for the NIC that the node has published for a device.
-func (t *diagnoser) commandsForNIC(d *inventory.Device) (commands []string) {
+func (t *diagnoser) commandsForNIC(d *inventory.ListedDevice) (commands []string) {
 	set := "on the node, run: ip link set " + cmp.Or(d.PF, d.HostInterface)
 	if len(d.Problems) > 0 {
 		commands = append(commands, set+" up")
@@ -92,7 +92,7 @@ func (t *diagnoser) commandsForNIC(d *inventory.Device) (commands []string) {
 		slices.ContainsFunc(t.Networks, func(n NetworkState) bool { return n.VLAN != 0 }) {
 		commands = append(commands, set+" type bridge vlan_filtering 1")
 	}
-	if slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Value == "MTUTooSmall" }) {
+	if slices.ContainsFunc(d.Problems, func(p inventory.DeviceProblem) bool { return p.Value == "MTUTooSmall" }) {
 		if n := t.networks[d.Use.Network]; n != nil {
 			commands = append(commands, fmt.Sprint(set, " mtu ", n.Spec.MTU))
 		}

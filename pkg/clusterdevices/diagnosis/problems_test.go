@@ -20,7 +20,7 @@ func TestEventAloneLiftsNoRestriction(t *testing.T) {
 	lan := &v2alpha1.CiliumNetworkDriverNetwork{}
 	lan.Name = "lan"
 	d := diagnoser{Diagnosis: &Diagnosis{}, pod: &corev1.Pod{}, networks: map[string]*v2alpha1.CiliumNetworkDriverNetwork{"lan": lan}}
-	claim := &ClaimState{Devices: []inventory.Device{{Manager: "bridge", HostInterface: "br0"}}}
+	claim := &ClaimState{Devices: []inventory.ListedDevice{{Manager: "bridge", HostInterface: "br0"}}}
 	adopts := func(reason problem.Reason, fix string) bool {
 		return strings.Contains(d.explain(claim, problem.Problem{Reason: reason, Fix: fix}).Fix, fix)
 	}

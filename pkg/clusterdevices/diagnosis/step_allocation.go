@@ -39,7 +39,7 @@ func (t *diagnoser) checkAllocation() {
 }
 
 // checkHolder checks whether another pod or a PodGroup has an allocated device.
-func (t *diagnoser) checkHolder(state *ClaimState, d *inventory.Device) {
+func (t *diagnoser) checkHolder(state *ClaimState, d *inventory.ListedDevice) {
 	claim := t.claims[state.PodClaim]
 	isGroup := func(r resourceapi.ResourceClaimConsumerReference) bool { return r.Resource != "pods" }
 	if i := slices.IndexFunc(claim.Status.ReservedFor, isGroup); i >= 0 {

@@ -137,7 +137,7 @@ func TestShareOfPFIsListedAsItsVF(t *testing.T) {
 	uses := inventory.UsesOf(shareOfPF("0000-03-10-0"))
 	var listed []string
 	pf := inventory.PublishedDevices(railSlice("node1", "rail0", true))[0]
-	pf.Visit(uses, inventory.SharesOf(uses), func(d inventory.Device) {
+	pf.Visit(uses, inventory.SharesOf(uses), func(d inventory.ListedDevice) {
 		listed = append(listed, d.Device+" "+d.State)
 	})
 	require.Equal(t, []string{"0000-03-10-0 " + inventory.StateAllocated, "a " + inventory.StateFree}, listed)

@@ -28,7 +28,7 @@ const (
 )
 
 // devices yields the pod's allocated devices of this driver.
-func (t *diagnoser) devices(yield func(*ClaimState, *inventory.Device) bool) {
+func (t *diagnoser) devices(yield func(*ClaimState, *inventory.ListedDevice) bool) {
 	for i := range t.Claims {
 		for j := range t.Claims[i].Devices {
 			if d := &t.Claims[i].Devices[j]; t.isOurs(d.Driver) && !yield(&t.Claims[i], d) {
@@ -38,13 +38,13 @@ func (t *diagnoser) devices(yield func(*ClaimState, *inventory.Device) bool) {
 	}
 }
 
-func isReady(d *inventory.Device) bool {
+func isReady(d *inventory.ListedDevice) bool {
 	ready, _ := inventory.Readiness(d.Use)
 	return ready
 }
 
 // readySince returns when the device's condition Ready has last changed.
-func readySince(d *inventory.Device) *metav1.Time {
+func readySince(d *inventory.ListedDevice) *metav1.Time {
 	_, since := inventory.Readiness(d.Use)
 	return since
 }
@@ -110,7 +110,7 @@ func (t *diagnoser) checkUnprepared() {
 
 // checkAttach checks that each prepared device is in the pod.
 func (t *diagnoser) checkAttach() {
-	for _, check := range []func(*ClaimState, *inventory.Device){t.checkFailed, t.checkWaiting} {
+	for _, check := range []func(*ClaimState, *inventory.ListedDevice){t.checkFailed, t.checkWaiting} {
 		for state, d := range t.devices {
 			if len(t.Missing) == 0 && !isReady(d) && !t.checkAgent() {
 				check(state, d)
@@ -119,7 +119,7 @@ func (t *diagnoser) checkAttach() {
 	}
 }
 
-func (t *diagnoser) checkFailed(state *ClaimState, d *inventory.Device) {
+func (t *diagnoser) checkFailed(state *ClaimState, d *inventory.ListedDevice) {
 	// The agent gives up all devices of a pod if one fails.
 	if p := problem.Parse(d.Use.Message); d.State == "Failed" && p.Reason != problem.OtherDeviceFailed {
 		t.checkLink(d)
@@ -131,7 +131,7 @@ func (t *diagnoser) checkFailed(state *ClaimState, d *inventory.Device) {
 }
 
 // checkLink reports a NIC that passes no frames, which is the cause of whatever else fails on it.
-func (t *diagnoser) checkLink(d *inventory.Device) {
+func (t *diagnoser) checkLink(d *inventory.ListedDevice) {
 	for _, p := range d.Problems {
 		if p.Name == claimdevices.ConditionHealthy && slices.Contains([]string{"LinkMissing", "DriverGone", "PFDown",
 			"NoCarrier", "VLANFiltered", "VLANMaybeFiltered", "MTUTooSmall"}, p.Value) {
@@ -140,7 +140,7 @@ func (t *diagnoser) checkLink(d *inventory.Device) {
 	}
 }
 
-func (t *diagnoser) checkWaiting(state *ClaimState, d *inventory.Device) {
+func (t *diagnoser) checkWaiting(state *ClaimState, d *inventory.ListedDevice) {
 	t.checkLink(d)
 	if len(t.Missing) > 0 {
 		return
@@ -167,7 +167,7 @@ func (t *diagnoser) checkWaiting(state *ClaimState, d *inventory.Device) {
 }
 
 // checkFailedStart reports why the sandbox or a container of a prepared device has not started.
-func (t *diagnoser) checkFailedStart(state *ClaimState, d *inventory.Device) {
+func (t *diagnoser) checkFailedStart(state *ClaimState, d *inventory.ListedDevice) {
 	e := t.latest(failedPrepare, failedSandbox, "FailedAttach", "FailedPrepare", "SandboxedRuntime", "RunsWithoutDevice")
 	if e.Message != "" && !e.Last.Before(readySince(d)) { // An older event is about an attempt before the Prepare.
 		t.quoteEvent(state, e)

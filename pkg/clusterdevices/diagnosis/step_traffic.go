@@ -34,7 +34,7 @@ const (
 	seeInsidePod = "networks/interfaces.md#changes-inside-the-pod"
 )
 
-func deviceSubject(d *inventory.Device) string {
+func deviceSubject(d *inventory.ListedDevice) string {
 	if d.Use.Interface != "" {
 		return "interface " + advice.Name(d.Use.Interface) + " on " + d.Node
 	}
@@ -54,7 +54,7 @@ func (t *diagnoser) checkTraffic() {
 	}
 }
 
-func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
+func (t *diagnoser) reportCondition(d *inventory.ListedDevice, p inventory.DeviceProblem) {
 	subject := deviceSubject(d) + " reports " + p.Value
 	if cause := traffic.ParseCause(p.Value); cause != 0 && p.Name == claimdevices.ConditionFramesDropped {
 		t.advise(Mistake, seeDrops, subject, quoteDrops(p.Message, cause))
@@ -65,7 +65,7 @@ func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
 }
 
 // adviceForCondition returns the section of the documentation, and the fix if the message has no known one.
-func (t *diagnoser) adviceForCondition(d *inventory.Device, p inventory.Problem) (see, fix string) {
+func (t *diagnoser) adviceForCondition(d *inventory.ListedDevice, p inventory.DeviceProblem) (see, fix string) {
 	fix = t.asAdministrator(readAgentLog)
 	_, ownFix := problem.Split(p.Message)
 	if ownFix != "" { // A general fix must not replace the agent's.
@@ -83,7 +83,7 @@ func (t *diagnoser) adviceForCondition(d *inventory.Device, p inventory.Problem)
 	case p.Name != claimdevices.ConditionHealthy || p.Effect == string(metav1.ConditionTrue):
 		return sectionOf(p.Value), fix // The device itself has no fault.
 	}
-	if i := slices.IndexFunc(d.Problems, func(p inventory.Problem) bool { return p.Kind == "taint" }); i >= 0 {
+	if i := slices.IndexFunc(d.Problems, func(p inventory.DeviceProblem) bool { return p.Kind == "taint" }); i >= 0 {
 		fix = supply.ExplainTaint(d.Problems[i].Name, cmp.Or(d.PF, d.HostInterface)).Fix
 	} else if ownFix == "" {
 		fix = "recreate the pod to get another device"
@@ -152,7 +152,7 @@ func (t *diagnoser) checkRisks() {
 		if t.checkAgentOf(d) || hasCause && !isReady(d) {
 			continue
 		}
-		if slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Kind == "slice" }) {
+		if slices.ContainsFunc(d.Problems, func(p inventory.DeviceProblem) bool { return p.Kind == "slice" }) {
 			t.missing(Fault, seeNoDevices, "check the agent, and the pool in: kubectl describe ndnc "+d.Node,
 				"%s: the node no longer publishes its device", deviceSubject(d))
 		}
@@ -165,7 +165,7 @@ func (t *diagnoser) checkRisks() {
 }
 
 // checkAgentOf is checkAgent, except that a device in a running pod loses nothing to a journal that is full.
-func (t *diagnoser) checkAgentOf(d *inventory.Device) bool {
+func (t *diagnoser) checkAgentOf(d *inventory.ListedDevice) bool {
 	config := t.configs[t.pod.Spec.NodeName]
 	if config != nil && serving.Agent(config).Reason == serving.ReasonJournalUnwritable &&
 		t.pod.Status.Phase == corev1.PodRunning && isReady(d) {
@@ -181,7 +181,7 @@ func (t *diagnoser) checkForeignParameters(state *ClaimState) {
 	}
 	for _, p := range state.Parameters {
 		if p.Source == sourceClaim &&
-			!slices.ContainsFunc(state.Devices, func(d inventory.Device) bool { return d.Driver == p.Driver }) {
+			!slices.ContainsFunc(state.Devices, func(d inventory.ListedDevice) bool { return d.Driver == p.Driver }) {
 			t.missing(Mistake, "", "correct the driver's name in "+t.source(state)+", and recreate the pod",
 				"%s: its parameters for the driver %q are ignored, because it has no device of that driver",
 				t.subject(state), p.Driver)

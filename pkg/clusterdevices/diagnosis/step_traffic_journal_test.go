@@ -26,7 +26,7 @@ func TestFullJournalSparesRunningPods(t *testing.T) {
 			Conditions: []metav1.Condition{{Type: "Ready", Status: metav1.ConditionTrue, Reason: "Attached"}},
 		}},
 	}}
-	device := &inventory.Device{}
+	device := &inventory.ListedDevice{}
 	for _, use := range inventory.UsesOf(claim) {
 		device.Use = use
 	}

@@ -41,7 +41,7 @@ func newTrafficDiagnoser(conditions ...metav1.Condition) *diagnoser {
 	return &diagnoser{
 		Diagnosis: &Diagnosis{
 			Pod:    PodState{Namespace: "team"},
-			Claims: []ClaimState{{Containers: []string{"app"}, Devices: []inventory.Device{device}}},
+			Claims: []ClaimState{{Containers: []string{"app"}, Devices: []inventory.ListedDevice{device}}},
 		},
 		pod: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "team"}}, drivers: []string{"d"},
 		caller: caller{mayCreatePods: func(string) bool { return true }},
@@ -87,7 +87,7 @@ func TestOnlyWhoMayRunProbesIsToldTo(t *testing.T) {
 func TestWaitingPodSaysWhereToCapture(t *testing.T) {
 	for manager, want := range map[string]string{"macvlan": "tcpdump -eni any udp port 67", "sr-iov": "on the switch"} {
 		d := newTrafficDiagnoser()
-		d.Claims[0].Devices = []inventory.Device{{Driver: "d", Manager: manager, State: "Failed",
+		d.Claims[0].Devices = []inventory.ListedDevice{{Driver: "d", Manager: manager, State: "Failed",
 			Use: &inventory.Use{Network: "lan", VLAN: 7, Message: problem.NoDHCPServer.Mark("silence")}}}
 		d.checkAttach()
 		d.findNextSteps()

@@ -21,7 +21,7 @@ import (
 // host is what a node reports about its NICs.
 type host struct {
 	config *nodeConfig
-	node   wishes.Node
+	node   wishes.NodeFacts
 	// links, inUse and pfs have the kernel's names in their keys.
 	links map[string]v2alpha1.HostInterface
 	// inUse has the NICs that have devices already. A physical NIC is there also while a pod has it.
@@ -34,7 +34,7 @@ func newHost(config *nodeConfig) host {
 	h := host{
 		config: config, links: map[string]v2alpha1.HostInterface{}, inUse: map[poolfilter.Port]v2alpha1.NICStatus{},
 		pfs: map[string][]string{},
-		node: wishes.Node{
+		node: wishes.NodeFacts{
 			NICs: map[string]string{}, Hardware: map[string]wishes.Hardware{}, Modes: wishes.ReportedModes(config),
 		},
 	}

@@ -21,9 +21,9 @@ type Agent struct {
 	// Driver is the driver name under which the agent publishes devices.
 	Driver string
 	// Problem explains why the agent is not ready, or is nil.
-	Problem *Problem
+	Problem *DeviceProblem
 	// Skipped lists the devices that the agent deliberately does not publish.
-	Skipped []Device
+	Skipped []ListedDevice
 }
 
 type agents map[string]*Agent
@@ -53,16 +53,16 @@ func AgentOf(config *v2alpha1.CiliumNetworkDriverNodeConfig) *Agent {
 	a := &Agent{Driver: intern(DriverOf(config))}
 	switch ready := meta.FindStatusCondition(config.Status.Conditions, v2alpha1.ConditionReady); {
 	case ready == nil:
-		a.Problem = &Problem{Kind: "agent", Name: "agent", Effect: "Unknown", Value: "NotSeen",
+		a.Problem = &DeviceProblem{Kind: "agent", Name: "agent", Effect: "Unknown", Value: "NotSeen",
 			Message: "no agent has reported a status for the node config"}
 	case ready.Status != metav1.ConditionTrue:
-		a.Problem = &Problem{
+		a.Problem = &DeviceProblem{
 			Kind: "agent", Name: "agent", Effect: string(ready.Status), Value: ready.Reason, Message: ready.Message,
 			Since: ready.LastTransitionTime,
 		}
 	}
 	for _, s := range config.Status.SkippedDevices {
-		a.Skipped = append(a.Skipped, Device{
+		a.Skipped = append(a.Skipped, ListedDevice{
 			Node: config.Name, Device: s.Device, Driver: a.Driver, Manager: intern(s.Manager), State: StateNotPublished,
 			Reason: s.Reason,
 		})

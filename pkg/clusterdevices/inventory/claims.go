@@ -93,7 +93,7 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 		case isNote(c):
 			u.Notes = append(u.Notes, Note{intern(c.Type), intern(c.Reason), intern(c.Message)})
 		case isProblem(c):
-			u.problems = append(u.problems, Problem{
+			u.problems = append(u.problems, DeviceProblem{
 				Kind: "condition", Name: c.Type, Value: c.Reason, Effect: string(c.Status), Message: c.Message,
 				Since: c.LastTransitionTime,
 			})

@@ -57,7 +57,7 @@ type Options struct {
 type DeviceList struct {
 	metav1.TypeMeta `json:",inline"`
 
-	Items []Device `json:"items"`
+	Items []ListedDevice `json:"items"`
 	// Unread lists the data that could not be read and is missing from the result.
 	Unread []string `json:"unread,omitempty"`
 }
@@ -69,8 +69,8 @@ func (l *DeviceList) DeepCopyObject() runtime.Object {
 	return &c
 }
 
-// Device is a device that a node publishes, deliberately does not publish, or has prepared for a claim.
-type Device struct {
+// ListedDevice is a device that a node publishes, deliberately does not publish, or has prepared for a claim.
+type ListedDevice struct {
 	Node string `json:"node"`
 	// Pool is the configured name of the pool. It is empty for a device that is not published.
 	Pool   string `json:"pool,omitempty"`
@@ -89,7 +89,7 @@ type Device struct {
 	// Use describes the claim that holds the device, or is nil.
 	Use *Use `json:"use,omitempty"`
 	// Problems lists what is wrong with the device.
-	Problems []Problem `json:"problems,omitempty"`
+	Problems []DeviceProblem `json:"problems,omitempty"`
 }
 
 // Use describes how a claim uses a device.
@@ -124,7 +124,7 @@ type Use struct {
 	// vf is the VF that the agent has chosen for a share of a PF.
 	vf       string
 	state    string
-	problems []Problem
+	problems []DeviceProblem
 	// ready and since are the status of the Ready condition, and the time of its last change.
 	ready bool
 	since metav1.Time
@@ -137,8 +137,8 @@ type Note struct {
 	Message   string `json:"message,omitempty"`
 }
 
-// Problem is something that is wrong with a device.
-type Problem struct {
+// DeviceProblem is something that is wrong with a device.
+type DeviceProblem struct {
 	// Kind is taint, condition, agent or slice.
 	Kind string `json:"kind"`
 	// Name is the taint's key or the condition's type.
@@ -152,7 +152,7 @@ type Problem struct {
 }
 
 // String returns a short form of the problem, without spaces.
-func (p Problem) String() string {
+func (p DeviceProblem) String() string {
 	switch p.Kind {
 	case "taint":
 		if p.Value != "" {
@@ -202,7 +202,7 @@ func (k Key) Node() string {
 
 // List joins slices, claims and node configs.
 func List(ctx context.Context, read *reader.Reader, o Options) (*DeviceList, error) {
-	list := &DeviceList{TypeMeta: metav1.TypeMeta{APIVersion: APIVersion, Kind: "DeviceList"}, Items: []Device{}}
+	list := &DeviceList{TypeMeta: metav1.TypeMeta{APIVersion: APIVersion, Kind: "DeviceList"}, Items: []ListedDevice{}}
 	nodes, err := readNodes(ctx, read, o)
 	if err != nil {
 		list.Unread = append(list.Unread, "the agents' state and unpublished devices: "+err.Error())
@@ -217,7 +217,7 @@ func List(ctx context.Context, read *reader.Reader, o Options) (*DeviceList, err
 	if err != nil {
 		return nil, err
 	}
-	add := func(d Device) {
+	add := func(d ListedDevice) {
 		if agent := nodes[d.Node]; agent != nil && agent.Problem != nil {
 			d.Problems = append(d.Problems, *agent.Problem)
 		}
@@ -252,13 +252,13 @@ func List(ctx context.Context, read *reader.Reader, o Options) (*DeviceList, err
 			}
 		}
 	}
-	slices.SortFunc(list.Items, func(a, b Device) int {
+	slices.SortFunc(list.Items, func(a, b ListedDevice) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Pool, b.Pool), cmp.Compare(a.Device, b.Device), cmp.Compare(a.Driver, b.Driver))
 	})
 	return list, nil
 }
 
-func (o *Options) selects(d *Device) bool {
+func (o *Options) selects(d *ListedDevice) bool {
 	return (o.Node == "" || d.Node == o.Node) &&
 		(o.Pool == "" || d.Pool == o.Pool) &&
 		(o.Namespace == "" || d.Use != nil) &&

@@ -20,7 +20,7 @@ func (u *Use) PodName() string {
 }
 
 // Health returns the short forms of the device's problems, or "ok".
-func (d *Device) Health() string {
+func (d *ListedDevice) Health() string {
 	if len(d.Problems) == 0 {
 		if d.State == StateNotPublished {
 			return d.Reason

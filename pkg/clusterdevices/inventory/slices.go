@@ -15,7 +15,7 @@ import (
 
 // PublishedDevice is a device in a ResourceSlice.
 type PublishedDevice struct {
-	Device
+	ListedDevice
 	// published is the pool's name in the slice.
 	published string
 	// maxClaims is the number of claims that can use the device at the same time.
@@ -34,13 +34,13 @@ func PublishedDevices(slice *resourceapi.ResourceSlice) []PublishedDevice {
 	_, configured := split(published)
 	for _, d := range slice.Spec.Devices {
 		text := func(name resourceapi.QualifiedName) string { return supply.Attribute(&d, name) }
-		o := PublishedDevice{published: published, maxClaims: supply.MaxClaims(&d), Device: Device{
+		o := PublishedDevice{published: published, maxClaims: supply.MaxClaims(&d), ListedDevice: ListedDevice{
 			Node: node, Pool: intern(cmp.Or(text("pool"), configured)), Device: d.Name, Driver: driver,
 			Manager: intern(text("deviceManager")), PF: intern(text("pfName")),
 			HostInterface: cmp.Or(text("kernelIfName"), text("ifName")),
 		}}
 		for _, t := range d.Taints {
-			p := Problem{Kind: "taint", Name: intern(t.Key), Value: intern(t.Value), Effect: string(t.Effect)}
+			p := DeviceProblem{Kind: "taint", Name: intern(t.Key), Value: intern(t.Value), Effect: string(t.Effect)}
 			if t.TimeAdded != nil {
 				p.Since = *t.TimeAdded
 			}
@@ -53,7 +53,7 @@ func PublishedDevices(slice *resourceapi.ResourceSlice) []PublishedDevice {
 
 // Visit calls add for each allocated share of the device, and then for the device itself. shares must be the result of
 // [SharesOf] for uses.
-func (o PublishedDevice) Visit(uses map[Key]*Use, shares map[Key][]Key, add func(Device)) {
+func (o PublishedDevice) Visit(uses map[Key]*Use, shares map[Key][]Key, add func(ListedDevice)) {
 	k := o.Key()
 	for _, share := range shares[k] {
 		add(o.with(share, uses[share]))
@@ -66,8 +66,8 @@ func (o PublishedDevice) Visit(uses map[Key]*Use, shares map[Key][]Key, add func
 }
 
 // with returns the device, or one share of it, combined with its use, which may be nil.
-func (o PublishedDevice) with(k Key, use *Use) Device {
-	d := o.Device
+func (o PublishedDevice) with(k Key, use *Use) ListedDevice {
+	d := o.ListedDevice
 	d.Device = k.name()
 	d.State = StateFree
 	if use != nil {
@@ -80,11 +80,11 @@ func (o PublishedDevice) with(k Key, use *Use) Device {
 }
 
 // Unpublished returns a device that a claim holds but that is no longer in any ResourceSlice.
-func Unpublished(k Key, use *Use) Device {
+func Unpublished(k Key, use *Use) ListedDevice {
 	node, pool := split(k.Pool)
-	return Device{
+	return ListedDevice{
 		Node: node, Pool: pool, Device: cmp.Or(use.vf, k.name()), Driver: k.Driver, State: use.state, Use: use,
-		Problems: append([]Problem{{Kind: "slice", Name: "withdrawn",
+		Problems: append([]DeviceProblem{{Kind: "slice", Name: "withdrawn",
 			Message: "a claim has the device, but the node no longer " +
 				"publishes it"}},
 			use.problems...),
@@ -102,11 +102,11 @@ func split(published string) (node, pool string) {
 
 // Key returns the key that identifies the device.
 func (o PublishedDevice) Key() Key {
-	return Key{Driver: o.Driver, Pool: o.published, Device: o.Device.Device}
+	return Key{Driver: o.Driver, Pool: o.published, Device: o.ListedDevice.Device}
 }
 
 // Allocated returns a device that a claim holds. If published lacks the device, only its key describes it.
-func Allocated(k Key, use *Use, published map[Key]PublishedDevice) Device {
+func Allocated(k Key, use *Use, published map[Key]PublishedDevice) ListedDevice {
 	o, found := published[k.Whole()]
 	if !found {
 		o.Driver = k.Driver

@@ -26,7 +26,7 @@ type fit struct {
 	// claim, which also gets the present parameters of the network's class.
 	had, rebooted, recreated claimconfig.DeviceConfig
 	// devices has an item for each NIC that the device may be on, because a record does not name its NIC.
-	devices     []devicefit.Device
+	devices     []devicefit.Facts
 	isOnNodeNIC bool
 	pool        v2alpha1.CiliumNetworkDriverDevicePoolConfig
 	// awaitsDrain is true if the device needs an MTU that its PF gets only when no pod uses it.

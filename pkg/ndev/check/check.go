@@ -25,7 +25,7 @@ import (
 type Cluster interface {
 	Nodes(context.Context) ([]Node, error)
 	// Devices returns the devices that can be allocated one by one.
-	Devices(context.Context) ([]inventory.Device, error)
+	Devices(context.Context) ([]inventory.ListedDevice, error)
 	// Networks returns all networks, and the namespace of the probe pods.
 	Networks(context.Context) ([]*v2alpha1.CiliumNetworkDriverNetwork, *corev1.Namespace, error)
 	CheckNode(ctx context.Context, node string) (checkreport.Report, error)

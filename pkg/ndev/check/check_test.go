@@ -49,11 +49,11 @@ func (s *site) Nodes(context.Context) ([]Node, error) {
 	return []Node{{Name: "secret1"}, {Name: "secret2"}, {Name: "secret3", IsConfigured: s.isThirdConfigured}}, nil
 }
 
-func (s *site) Devices(context.Context) ([]inventory.Device, error) {
-	vf := func(node, pf, name, state string) inventory.Device {
-		return inventory.Device{Node: node, Pool: "secret", Device: name, Manager: "sr-iov", PF: pf, State: state}
+func (s *site) Devices(context.Context) ([]inventory.ListedDevice, error) {
+	vf := func(node, pf, name, state string) inventory.ListedDevice {
+		return inventory.ListedDevice{Node: node, Pool: "secret", Device: name, Manager: "sr-iov", PF: pf, State: state}
 	}
-	return []inventory.Device{
+	return []inventory.ListedDevice{
 		vf("secret1", "secret-a", "secret-vf0", "Free"), vf("secret1", "secret-a", "secret-vf1", "Free"),
 		vf("secret1", "secret-a", "secret-vf2", "Attached"), vf("secret2", "secret-a", "secret-vf0", "Free"),
 		vf("secret2", "secret-b", "secret-vf9", "Attached"),

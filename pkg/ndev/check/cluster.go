@@ -67,12 +67,12 @@ func (c *liveCluster) Nodes(ctx context.Context) (nodes []Node, _ error) {
 	return nodes, err
 }
 
-func (c *liveCluster) Devices(ctx context.Context) ([]inventory.Device, error) {
+func (c *liveCluster) Devices(ctx context.Context) ([]inventory.ListedDevice, error) {
 	shared := sets.New[string]()
 	noteShared := func(s *resourceapi.ResourceSlice) {
 		for _, d := range s.Spec.Devices {
 			if ptr.Deref(d.AllowMultipleAllocations, false) {
-				shared.Insert(nameOf(inventory.Device{Node: ptr.Deref(s.Spec.NodeName, ""), Device: d.Name}))
+				shared.Insert(nameOf(inventory.ListedDevice{Node: ptr.Deref(s.Spec.NodeName, ""), Device: d.Name}))
 			}
 		}
 	}
@@ -80,7 +80,7 @@ func (c *liveCluster) Devices(ctx context.Context) ([]inventory.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(list.Items, func(d inventory.Device) bool { return shared.Has(nameOf(d)) }), nil
+	return slices.DeleteFunc(list.Items, func(d inventory.ListedDevice) bool { return shared.Has(nameOf(d)) }), nil
 }
 
 func (c *liveCluster) Networks(ctx context.Context,

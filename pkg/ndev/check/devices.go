@@ -26,9 +26,9 @@ func (c card) String() string { return strings.TrimSpace(c.driver + " " + c.id) 
 // port is a PF or a physical NIC.
 type port struct{ node, name string }
 
-func portOf(d inventory.Device) port { return port{d.Node, cmp.Or(d.PF, d.HostInterface)} }
+func portOf(d inventory.ListedDevice) port { return port{d.Node, cmp.Or(d.PF, d.HostInterface)} }
 
-func nameOf(d inventory.Device) string { return d.Node + "/" + d.Device }
+func nameOf(d inventory.ListedDevice) string { return d.Node + "/" + d.Device }
 
 func (c *checker) planDevices(ctx context.Context) ([]step, error) {
 	if !c.Devices && len(c.Named) == 0 {
@@ -39,7 +39,7 @@ func (c *checker) planDevices(ctx context.Context) ([]step, error) {
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(d inventory.Device) bool {
+	all = slices.DeleteFunc(all, func(d inventory.ListedDevice) bool {
 		return !devicekind.Of(d.Manager).IsHardware || d.Pool == ""
 	})
 	chosen, err := findNamed(all, c.Named)
@@ -68,9 +68,9 @@ func (c *checker) planDevices(ctx context.Context) ([]step, error) {
 }
 
 // findNamed accepts the name of a device in the slices, or that of its interface.
-func findNamed(all []inventory.Device, names []string) (found []inventory.Device, _ error) {
+func findNamed(all []inventory.ListedDevice, names []string) (found []inventory.ListedDevice, _ error) {
 	for _, name := range names {
-		i := slices.IndexFunc(all, func(d inventory.Device) bool {
+		i := slices.IndexFunc(all, func(d inventory.ListedDevice) bool {
 			return name == nameOf(d) || d.HostInterface != "" && name == d.Node+"/"+d.HostInterface
 		})
 		switch {
@@ -86,20 +86,21 @@ func findNamed(all []inventory.Device, names []string) (found []inventory.Device
 	return found, nil
 }
 
-func isVF(d inventory.Device) bool { return d.Manager == devicekind.SRIOV }
+func isVF(d inventory.ListedDevice) bool { return d.Manager == devicekind.SRIOV }
 
-func isTestable(d inventory.Device) bool {
+func isTestable(d inventory.ListedDevice) bool {
 	return d.State == inventory.StateFree && len(d.Problems) == 0
 }
 
 // chooseVFs returns a VF for each kind of card of which the user has named no device. It skips the kinds without one.
-func (c *checker) chooseVFs(all, named []inventory.Device, cards map[port]card) (chosen []inventory.Device) {
+func (c *checker) chooseVFs(all, named []inventory.ListedDevice, cards map[port]card,
+) (chosen []inventory.ListedDevice) {
 	type group struct {
 		port
 		pool string
 	}
 	free := map[group]int{}
-	byCard := map[card][]inventory.Device{}
+	byCard := map[card][]inventory.ListedDevice{}
 	var kinds []card
 	for _, d := range all {
 		kind, isKnown := cards[portOf(d)]
@@ -119,7 +120,7 @@ func (c *checker) chooseVFs(all, named []inventory.Device, cards map[port]card) 
 	}
 	for _, kind := range kinds {
 		// The fullest group has a peer for the frames, and loses the least. The scheduler allocates its last VF last.
-		var best inventory.Device
+		var best inventory.ListedDevice
 		most := 0
 		for _, d := range slices.Backward(byCard[kind]) {
 			if n := free[group{portOf(d), d.Pool}]; isTestable(d) && n > most {
@@ -127,8 +128,8 @@ func (c *checker) chooseVFs(all, named []inventory.Device, cards map[port]card) 
 				most = n
 			}
 		}
-		nic := slices.IndexFunc(byCard[kind], func(d inventory.Device) bool { return !isVF(d) && isTestable(d) })
-		covers := func(d inventory.Device) bool { return cards[portOf(d)] == kind && (isVF(d) || most == 0) }
+		nic := slices.IndexFunc(byCard[kind], func(d inventory.ListedDevice) bool { return !isVF(d) && isTestable(d) })
+		covers := func(d inventory.ListedDevice) bool { return cards[portOf(d)] == kind && (isVF(d) || most == 0) }
 		switch {
 		case slices.ContainsFunc(named, covers):
 		case most > 0:
@@ -145,7 +146,7 @@ func (c *checker) chooseVFs(all, named []inventory.Device, cards map[port]card) 
 
 // checkDevice is not interrupted, because the agent would go on without its client, and nobody would learn whether it
 // has restored the device.
-func (c *checker) checkDevice(ctx context.Context, d inventory.Device, kind card) []Result {
+func (c *checker) checkDevice(ctx context.Context, d inventory.ListedDevice, kind card) []Result {
 	r := Result{Part: PartDevice, Subject: nameOf(d), Outcome: Passed, card: kind, isVF: isVF(d)}
 	var report checkreport.DeviceReport
 	done := make(chan error)

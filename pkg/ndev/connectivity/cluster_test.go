@@ -52,7 +52,7 @@ func TestPortsOf(t *testing.T) {
 	network := decode[v2alpha1.CiliumNetworkDriverNetworkSpec](t, `{rails: [{pool: a}, {pool: b}], subnets: [
   {cidr: 10.0.0.0/24, pool: a}, {cidr: 10.0.1.0/24, pool: b, nodeSelector: {matchLabels: {rack: r1}}}]}`)
 	nodes := decode[[]corev1.Node](t, `[{metadata: {name: n1, labels: {rack: r1}}}, {metadata: {name: n2}}]`)
-	devices := decode[[]inventory.Device](t, `
+	devices := decode[[]inventory.ListedDevice](t, `
 - {node: n1, pool: a, pf: eth0, device: used, state: Attached}
 - {node: n1, pool: a, pf: eth0, device: free, state: Free}
 - {node: n1, pool: a, pf: eth1, state: Attached}
@@ -84,7 +84,7 @@ func TestChooseClasses(t *testing.T) {
 		require.NoError(t, client.Tracker().Add(decode[resourceapi.DeviceClass](t, fmt.Sprintf(`{metadata: {name: %s}, spec: {
   selectors: [{cel: {expression: 'device.attributes["d"].pool == %q'}}], config: [{opaque: {parameters: %s}}]}}`,
 			name, pool, parameters))))
-		p := &port{candidates: []inventory.Device{
+		p := &port{candidates: []inventory.ListedDevice{
 			{Driver: "d", Device: "first", Pool: "userspace"}, {Driver: "d", Device: "vf", Pool: "a"},
 		}}
 		p.Node = "n1"

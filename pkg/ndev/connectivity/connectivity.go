@@ -48,11 +48,11 @@ type port struct {
 	// segment is the port's rail, or the whole network if that has no rails.
 	segment *v2alpha1.CiliumNetworkDriverNetworkSpec
 	// candidates are the port's free and healthy devices.
-	candidates []inventory.Device
+	candidates []inventory.ListedDevice
 	// isDownOnHost is true if the port has no candidate, and a free device of it lacks a carrier.
 	isDownOnHost bool
 	// device is the candidate to probe, and class is a DeviceClass that selects it.
-	device inventory.Device
+	device inventory.ListedDevice
 	class  *deviceClass
 	// pod is the name of both the probe pod and its claim, and podIfName is the device's name in that pod.
 	pod, podIfName string

@@ -16,7 +16,7 @@ func TestKindsThatJoinAVLAN(t *testing.T) {
 	for manager, want := range map[string]bool{
 		"sr-iov": true, "bridge": true, "tap": true, "netdev": false, "ipoib": false,
 	} {
-		d := inventory.Device{Pool: "lan", Manager: manager}
+		d := inventory.ListedDevice{Pool: "lan", Manager: manager}
 		require.True(t, canJoin(d, &v2alpha1.CiliumNetworkDriverNetworkSpec{}), manager)
 		require.Equal(t, want, canJoin(d, &v2alpha1.CiliumNetworkDriverNetworkSpec{Vlan: 10}), manager)
 	}

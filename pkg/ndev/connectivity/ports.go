@@ -141,7 +141,7 @@ func (c *cluster) findPorts(ctx context.Context, network *v2alpha1.CiliumNetwork
 	if err != nil {
 		return nil, err
 	}
-	ports := portsOf(segments, nodes.Items, filter(devices.Items, func(d inventory.Device) bool {
+	ports := portsOf(segments, nodes.Items, filter(devices.Items, func(d inventory.ListedDevice) bool {
 		_, isMarked := classOf[deviceKey{d.Driver, d.Node, d.Device}]
 		return wish == nil || isMarked
 	}))
@@ -188,7 +188,7 @@ func (c *cluster) judgeVLANs(configs map[string]*v2alpha1.CiliumNetworkDriverNod
 
 // isOn reports whether the port's devices are those of a parent. A device is the parent or one of its numbered shares.
 func (p *port) isOn(parent poolfilter.Port) bool {
-	return slices.ContainsFunc(p.candidates, func(d inventory.Device) bool {
+	return slices.ContainsFunc(p.candidates, func(d inventory.ListedDevice) bool {
 		number, found := strings.CutPrefix(d.Device, parent.ParentDevice())
 		_, err := strconv.ParseUint(strings.TrimPrefix(number, "-"), 10, 32)
 		return found && (number == "" || number[0] == '-' && err == nil)
@@ -202,15 +202,15 @@ func allowsPool(segment *v2alpha1.CiliumNetworkDriverNetworkSpec, pool string) b
 
 // portsOf returns at least one port for each node and segment.
 func portsOf(
-	segments []*v2alpha1.CiliumNetworkDriverNetworkSpec, nodes []corev1.Node, devices []inventory.Device,
+	segments []*v2alpha1.CiliumNetworkDriverNetworkSpec, nodes []corev1.Node, devices []inventory.ListedDevice,
 ) (ports []*port) {
-	byNode := map[string][]inventory.Device{}
+	byNode := map[string][]inventory.ListedDevice{}
 	for _, d := range devices {
 		byNode[d.Node] = append(byNode[d.Node], d)
 	}
 	for _, node := range nodes {
 		for _, segment := range segments {
-			byInterface := map[string][]inventory.Device{}
+			byInterface := map[string][]inventory.ListedDevice{}
 			for _, d := range byNode[node.Name] {
 				if name := cmp.Or(d.PF, d.HostInterface); name != "" && canJoin(d, segment) {
 					byInterface[name] = append(byInterface[name], d)
@@ -235,7 +235,7 @@ func portsOf(
 }
 
 // canJoin excludes dummy interfaces, which have no cable, and devices that cannot enforce the segment's VLAN.
-func canJoin(d inventory.Device, segment *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
+func canJoin(d inventory.ListedDevice, segment *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
 	kind := devicekind.Of(d.Manager)
 	return d.Pool != "" && allowsPool(segment, d.Pool) && kind.Name != devicekind.Dummy &&
 		(segment.Vlan == 0 || kind.HasVLANs || !kind.IsBuiltIn())
@@ -246,15 +246,16 @@ func hasSubnetFor(segment *v2alpha1.CiliumNetworkDriverNetworkSpec, node labels.
 	return len(segment.Subnets) == 0 || slices.ContainsFunc(segment.Subnets, selects)
 }
 
-func lacksCarrier(d inventory.Device) bool {
-	return slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return path.Base(p.Name) == "no-carrier" })
+func lacksCarrier(d inventory.ListedDevice) bool {
+	return slices.ContainsFunc(d.Problems,
+		func(p inventory.DeviceProblem) bool { return path.Base(p.Name) == "no-carrier" })
 }
 
 // findCandidates keeps the free and healthy devices, or records why there is none.
-func (p *port) findCandidates(devices []inventory.Device) {
-	free := filter(devices, func(d inventory.Device) bool { return d.State == inventory.StateFree })
-	healthy := filter(free, func(d inventory.Device) bool {
-		return !slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Effect != "None" })
+func (p *port) findCandidates(devices []inventory.ListedDevice) {
+	free := filter(devices, func(d inventory.ListedDevice) bool { return d.State == inventory.StateFree })
+	healthy := filter(free, func(d inventory.ListedDevice) bool {
+		return !slices.ContainsFunc(d.Problems, func(p inventory.DeviceProblem) bool { return p.Effect != "None" })
 	})
 	switch {
 	case len(healthy) > 0:

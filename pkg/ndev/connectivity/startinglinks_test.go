@@ -66,12 +66,12 @@ func TestNICThatHasJustReturned(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
 				ports, err := awaitHealthyPorts(t.Context(), func() ([]*port, error) {
-					d := inventory.Device{State: inventory.StateFree}
+					d := inventory.ListedDevice{State: inventory.StateFree}
 					if time.Since(began) < test.lasts {
-						d.Problems = []inventory.Problem{{Kind: "taint", Name: test.taint, Effect: "NoSchedule"}}
+						d.Problems = []inventory.DeviceProblem{{Kind: "taint", Name: test.taint, Effect: "NoSchedule"}}
 					}
 					p := &port{}
-					p.findCandidates([]inventory.Device{d})
+					p.findCandidates([]inventory.ListedDevice{d})
 					return []*port{p}, nil
 				}, io.Discard)
 				require.NoError(t, err)

@@ -159,7 +159,7 @@ func (c *Cluster) prepare(template *resourceapi.ResourceClaimTemplate, earlier [
 	if slices.ContainsFunc(earlier, d.sharesMAC) {
 		return d, fmt.Errorf("mac: the pod has %s twice in one VLAN of a parent; choose another address", d.Config.MAC)
 	}
-	return d, devicefit.Check(d.Config, devicefit.Device{}).Err()
+	return d, devicefit.Check(d.Config, devicefit.Facts{}).Err()
 }
 
 func (c *Cluster) join(d Device, namespace string, earlier []Device) (types.DeviceConfig, error) {

@@ -39,7 +39,7 @@ type selection struct {
 type offer struct {
 	pools []*offeredPool
 	// verdicts are those of the node, with only the selected pools and NICs.
-	verdicts serving.Node
+	verdicts serving.NodeVerdicts
 }
 
 type offeredPool struct {

@@ -25,7 +25,7 @@ type (
 // host is a node with the verdicts that the operator has for it.
 type host struct {
 	config   *nodeConfig
-	verdicts serving.Node
+	verdicts serving.NodeVerdicts
 }
 
 // readConfigs reads the nodes' configs, and the classes, which need the names of the driver from those.

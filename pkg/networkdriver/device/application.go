@@ -11,10 +11,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// From returns a device of a table row or a manager as a [Device], or nil for nil. Store the argument, not the result,
-// so that an application gets its own type back.
-func From(d types.Device) Device {
-	if own, ok := d.(Device); ok || d == nil {
+// From returns a device of a table row or a manager as a [Extended], or nil for nil. Store the argument, not the
+// result, so that an application gets its own type back.
+func From(d types.Device) Extended {
+	if own, ok := d.(Extended); ok || d == nil {
 		return own
 	}
 	return applicationDevice{Device: d}

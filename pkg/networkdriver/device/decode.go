@@ -8,7 +8,7 @@ import "github.com/cilium/networkdriver/pkg/networkdriver/types"
 // Decode implements [Manager.Decode] for a kind whose journal entry consists of its claim status data and additional
 // fields. decode reads the data that both stores have. withJournalData adds the rest, and is never called for the
 // untrusted claim status.
-func Decode[D Device](
+func Decode[D Extended](
 	data []byte, from Store, decode func([]byte) (D, error),
 	withJournalData func(D, []byte) (types.Device, error),
 ) (types.Device, error) {

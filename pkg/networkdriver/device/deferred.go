@@ -12,10 +12,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// Deferrable is a virtual [Device] whose interface can be created inside its pod. A move between network namespaces
+// Deferrable is a virtual [Extended] whose interface can be created inside its pod. A move between network namespaces
 // takes many times longer than the creation, and holds the kernel's lock for all interfaces of the node.
 type Deferrable interface {
-	// SetupDeferred is [Device.Setup], but may leave the creation of the interface to CreateIn.
+	// SetupDeferred is [Extended.Setup], but may leave the creation of the interface to CreateIn.
 	SetupDeferred(ctx context.Context, cfg types.DeviceConfig) (types.Device, error)
 	// IsDeferred reports whether SetupDeferred did so. The interface is then deleted when it leaves a pod.
 	IsDeferred() bool

@@ -2,7 +2,7 @@
 // Copyright Authors of the Cilium Network Driver
 
 // Package device defines what the agent needs from a kind of network device. Each package with a kind (sriov,
-// netdev, subinterface, dummy) implements [Device] and [Manager], and the driver's cell lists them.
+// netdev, subinterface, dummy) implements [Extended] and [Manager], and the driver's cell lists them.
 //
 // A device describes itself in an [Info]. Attributes, pool filters and the validation of claim parameters are
 // derived from that description, so those methods of a kind take one line each. [Defaults] and [ManagerDefaults]
@@ -12,7 +12,7 @@
 //
 //	Remember -> (journal) -> Setup -> (pod runs) -> Rebind, if required -> Free
 //
-// StateDB tables store devices as [types.Device]. [From] returns such a device as a [Device].
+// StateDB tables store devices as [types.Device]. [From] returns such a device as a [Extended].
 package device
 
 import (
@@ -22,9 +22,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Device is one network device. Values are immutable because StateDB readers share them; a method that learns
-// something new returns a new value.
-type Device interface {
+// Extended is one network device, with what the agent needs beyond a [types.Device]. Values are immutable because
+// StateDB readers share them; a method that learns something new returns a new value.
+type Extended interface {
 	types.Device
 	types.Rememberer
 
@@ -45,11 +45,11 @@ type Device interface {
 	Encode(to Store) ([]byte, error)
 }
 
-// RebindOptions are what [Device.Rebind] needs from its caller, mostly to survive a crash of the agent.
+// RebindOptions are what [Extended.Rebind] needs from its caller, mostly to survive a crash of the agent.
 type RebindOptions struct {
 	// Checkpoint receives the device in the form that is valid after the rebind, before anything changes. The caller
 	// stores that device and uses it from then on. Checkpoint is nil if an earlier attempt has stored it already.
-	Checkpoint func(Device) error
+	Checkpoint func(Extended) error
 	// Resume is true if an earlier attempt has already destroyed the old interface.
 	Resume bool
 	// Releasing is the configuration that Free undoes after the rebind, or nil if the device stays prepared. The
@@ -58,7 +58,7 @@ type RebindOptions struct {
 }
 
 // RestoreLink restores the name and settings of the interface that a device's original driver has just created.
-type RestoreLink func(Device) error
+type RestoreLink func(Extended) error
 
 // Free frees the device. It calls restoreLink, which may be nil, if it had to bind the original driver again.
 func Free(ctx context.Context, d types.Device, cfg types.DeviceConfig, restoreLink RestoreLink) error {
@@ -82,7 +82,7 @@ const (
 	UncommittedJournal
 )
 
-// Defaults implements the methods of [Device] that only hardware needs. Embed it.
+// Defaults implements the methods of [Extended] that only hardware needs. Embed it.
 type Defaults struct{}
 
 // Exposure returns no device files.

@@ -5,7 +5,7 @@ package device
 
 import "context"
 
-// RepairableDrift is a result of [Manager.Check] for drift that [Device.Setup] cannot correct, because the device's
+// RepairableDrift is a result of [Manager.Check] for drift that [Extended.Setup] cannot correct, because the device's
 // interface is in a pod.
 type RepairableDrift struct {
 	// Reason describes the drift.

@@ -30,8 +30,8 @@ func (i Info) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
 }
 
 // Properties returns what filters know of a device.
-func Properties(i Info) poolfilter.Device {
-	d := poolfilter.Device{
+func Properties(i Info) poolfilter.Properties {
+	d := poolfilter.Properties{
 		Address: i.PCI.Address, Vendor: i.PCI.Vendor, DeviceID: i.PCI.DeviceID, Driver: i.PCI.Driver,
 		PFNames:   append([]string{i.VF.PFName}, i.VF.PFAltNames...),
 		PFAddress: i.VF.PF.Address, PFDeviceID: i.VF.PF.DeviceID, VFIndex: i.VF.Index,

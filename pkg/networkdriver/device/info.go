@@ -67,27 +67,27 @@ type Info struct {
 	Shares int
 	// NewShare is set for a shared device, which is never prepared itself. The function returns one claim's share.
 	// Whatever must be stable when the same claim is prepared again, such as the MAC address, is derived from owner.
-	NewShare func(name, owner string) Device
+	NewShare func(name, owner string) Extended
 	// ShareOf is set for a share. It is the name of the shared device.
 	ShareOf string
 
 	// Limits has what only the device's manager knows for [Info.Fit]: the parent with its mode and its MTU, and a
 	// userspace driver that the host has bound.
-	Limits devicefit.Device
+	Limits devicefit.Facts
 	// CheckConfig refuses configurations that this particular device cannot apply although its kind supports the
 	// parameters. The error starts with the parameter's name.
 	CheckConfig func(types.DeviceConfig) error
 
 	// ReadRDMADevice is a function because its result can change during the life of a device value. Call it through
 	// [Info.RDMADevice].
-	ReadRDMADevice func() rdma.Device
+	ReadRDMADevice func() rdma.IBDevice
 
 	// FreeWith is set if Free may have to bind the original driver again, which creates a new interface. It is Free
 	// with a step that restores that interface. Call it through [Free].
 	FreeWith func(context.Context, types.DeviceConfig, RestoreLink) error
 	// ForNewInterface is set if the device's stored form depends on its interface. For a device that has lost its
 	// driver, it returns the form that stays valid when Free binds that driver, and otherwise nil.
-	ForNewInterface func() Device
+	ForNewInterface func() Extended
 
 	// NeededByNode is set if the device can get the packets for its IP addresses before the node sees them. It reads
 	// the addresses that the device must not have. Call it through [NeededByNode].
@@ -114,7 +114,7 @@ type Traits struct {
 	Noun string
 	// Parameters are the claim parameters that the kind supports. [Info.Validate] refuses all others.
 	Parameters []string
-	// Rebindable is true if the interface outlives its pod, and a driver rebind recreates it. See [Device.Rebind].
+	// Rebindable is true if the interface outlives its pod, and a driver rebind recreates it. See [Extended.Rebind].
 	Rebindable bool
 	// IgnoresPFNames and IgnoresParentIfNames make pool filters skip those fields. Otherwise, a filter that sets a
 	// field never selects a device that lacks the property.
@@ -184,7 +184,7 @@ func (i Info) Uplinks() []string {
 }
 
 // IdleState returns the state for the interface of a prepared device while it is on the host. A VF stays down, so that
-// the host does not talk to the claim's VLAN. [Device.Free] brings the VF up after restoring the VLAN.
+// the host does not talk to the claim's VLAN. [Extended.Free] brings the VF up after restoring the VLAN.
 func IdleState(d types.Device) nic.State {
 	state := d.HostState()
 	state.Up = state.Up && !InfoOf(d).isVF()
@@ -192,7 +192,7 @@ func IdleState(d types.Device) nic.State {
 }
 
 // RDMADevice returns the RDMA device that the interface has on the host, or zero.
-func (i Info) RDMADevice() rdma.Device { return read(i.ReadRDMADevice) }
+func (i Info) RDMADevice() rdma.IBDevice { return read(i.ReadRDMADevice) }
 
 func read[T any](f func() T) (value T) {
 	if f != nil {
@@ -208,7 +208,7 @@ func (i Info) Exposes(cfg types.DeviceConfig) bool {
 }
 
 // ExposureOf returns the device files that containers get, or zero if they use only the network interface.
-func ExposureOf(d Device, cfg types.DeviceConfig) (types.Exposure, error) {
+func ExposureOf(d Extended, cfg types.DeviceConfig) (types.Exposure, error) {
 	if !d.Info().Exposes(cfg) {
 		return types.Exposure{}, nil
 	}
@@ -223,7 +223,7 @@ func InfoOf(d types.Device) Info {
 	return From(d).Info()
 }
 
-// Share is a [Device] that is a share of another one. The periodic checks ask each device for its parent many times,
+// Share is a [Extended] that is a share of another one. The periodic checks ask each device for its parent many times,
 // and a whole [Info] costs far more.
 type Share interface {
 	// ShareOf returns [Info.ShareOf].
@@ -235,7 +235,7 @@ func ShareOf(d types.Device) string {
 	switch d := d.(type) {
 	case Share:
 		return d.ShareOf()
-	case Device:
+	case Extended:
 		return d.Info().ShareOf
 	}
 	return ""

@@ -15,7 +15,7 @@ type Manager interface {
 	// DeviceManager's RestoreDevice is Decode for [ClaimStatus]. Package rescan has the loop for Run.
 	types.DeviceManager
 
-	// Decode returns the prepared device that [Device.Encode] wrote to the store. It changes nothing on the node,
+	// Decode returns the prepared device that [Extended.Encode] wrote to the store. It changes nothing on the node,
 	// and it fails for anything that is not a complete device of this kind.
 	Decode(data []byte, from Store) (types.Device, error)
 

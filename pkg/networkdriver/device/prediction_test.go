@@ -39,7 +39,7 @@ func devicesOn(nic string) (all []device.Info) {
 			i.PCI = hardware
 		default:
 			i.Shares = 1
-			i.NewShare = func(string, string) device.Device { return nil }
+			i.NewShare = func(string, string) device.Extended { return nil }
 		}
 		all = append(all, i)
 	}

@@ -32,7 +32,7 @@ func CheckRDMAOnly(name string, cfg types.DeviceConfig) error {
 
 // NeedsExclusiveRDMA reports whether a pool gives pods this RDMA device of a VF or physical NIC only in the kernel's
 // exclusive mode. allowedByFlag is the agent's flag --allow-shared-rdma.
-func NeedsExclusiveRDMA(d rdma.Device, pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, allowedByFlag bool) bool {
+func NeedsExclusiveRDMA(d rdma.IBDevice, pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, allowedByFlag bool) bool {
 	isAllowed := pool.AllowSharedRDMA || allowedByFlag && pool.Claims == v2alpha1.ClaimsAny
 	return d.Name != "" && !d.Soft && !isAllowed
 }
@@ -46,7 +46,7 @@ func SharedModeError(pool string) error {
 
 // CurrentRDMADevice rereads the RDMA device that a PCI function had at the scan. A hardware device's name can change when
 // its driver is rebound, and another function may then get the old name. The result is zero if the device is gone.
-func CurrentRDMADevice(sysfs rdma.Sysfs, pciAddr string, scanned rdma.Device) rdma.Device {
+func CurrentRDMADevice(sysfs rdma.Sysfs, pciAddr string, scanned rdma.IBDevice) rdma.IBDevice {
 	if scanned.Name == "" || scanned.Soft {
 		return scanned
 	}
@@ -57,8 +57,8 @@ func CurrentRDMADevice(sysfs rdma.Sysfs, pciAddr string, scanned rdma.Device) rd
 // UniqueRDMADevice returns the RDMA device of a PCI function whose interface has the name ifName on the host, after it
 // has made the device's name unique. Call it before anything addresses the device by name. It returns scanned if the
 // claim does not use RDMA, or the device is gone.
-func UniqueRDMADevice(host rdmaname.Host, pciAddr, ifName string, scanned rdma.Device, cfg types.DeviceConfig,
-) (rdma.Device, error) {
+func UniqueRDMADevice(host rdmaname.Host, pciAddr, ifName string, scanned rdma.IBDevice, cfg types.DeviceConfig,
+) (rdma.IBDevice, error) {
 	if !cfg.RDMA {
 		return scanned, nil
 	}

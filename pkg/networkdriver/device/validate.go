@@ -74,7 +74,7 @@ func (i Info) Validate(cfg types.DeviceConfig) error {
 }
 
 // Fit describes the device for [devicefit.Check].
-func (i Info) Fit() devicefit.Device {
+func (i Info) Fit() devicefit.Facts {
 	// An application's own kind is not in the table.
 	kind := devicekind.Of(i.Manager)
 	kind.Name = i.Manager.String()

@@ -49,14 +49,14 @@ type dummyDevice struct {
 	mac string
 }
 
-// Info implements [device.Device].
+// Info implements [device.Extended].
 func (d *dummyDevice) Info() device.Info {
 	return device.Info{
 		Traits: traits, Name: d.name, KernelIfName: d.name, MTU: d.mtu, MAC: d.mac,
 	}
 }
 
-// These methods of [device.Device] follow from Info and Encode.
+// These methods of [device.Extended] follow from Info and Encode.
 
 func (d *dummyDevice) IfName() string                        { return d.name }
 func (d *dummyDevice) KernelIfName() string                  { return d.name }
@@ -81,12 +81,12 @@ func (d *dummyDevice) HostState() nic.State {
 	return nic.State{Name: d.name, MTU: d.mtu, MAC: d.mac, NoARP: true}
 }
 
-// Remember implements [device.Device]. A dummy interface has no earlier state.
+// Remember implements [device.Extended]. A dummy interface has no earlier state.
 func (d *dummyDevice) Remember(context.Context, types.DeviceConfig) (types.Device, error) {
 	return d, nil
 }
 
-// Setup implements [device.Device]. It creates the interface, even if an earlier one was destroyed with a pod's
+// Setup implements [device.Extended]. It creates the interface, even if an earlier one was destroyed with a pod's
 // network namespace. It replaces an interface that an interrupted Setup left behind.
 func (d *dummyDevice) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	if err := ctx.Err(); err != nil {
@@ -105,7 +105,7 @@ func (d *dummyDevice) Setup(ctx context.Context, cfg types.DeviceConfig) (types.
 	return &dummyDevice{links: d.links, name: d.name, index: created.index, mtu: created.mtu, mac: created.mac}, nil
 }
 
-// Free implements [device.Device].
+// Free implements [device.Extended].
 func (d *dummyDevice) Free(ctx context.Context, _ types.DeviceConfig) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -113,7 +113,7 @@ func (d *dummyDevice) Free(ctx context.Context, _ types.DeviceConfig) error {
 	return d.links.delete(d.name)
 }
 
-// Merge implements [device.Device]. A scan does not look for created interfaces, which are usually in pods.
+// Merge implements [device.Extended]. A scan does not look for created interfaces, which are usually in pods.
 func (d *dummyDevice) Merge(prepared types.Device) types.Device {
 	p, ok := prepared.(*dummyDevice)
 	if !ok || p.name != d.name {

@@ -22,7 +22,7 @@ type record struct {
 	MAC     string `json:"mac"`
 }
 
-// Encode implements [device.Device]. The journal and the claim status get the same data.
+// Encode implements [device.Extended]. The journal and the claim status get the same data.
 func (d *dummyDevice) Encode(device.Store) ([]byte, error) {
 	return json.Marshal(record{Name: d.name, IfIndex: d.index, MTU: d.mtu, MAC: d.mac})
 }

@@ -25,7 +25,7 @@ import (
 
 // pinOrClearMAC pins the address of a VF or clears its entry, if its claim needs that. The interface goes down first,
 // because an open one would ask for its address after the reset that follows, and the PF would copy it.
-func (m *Manager) pinOrClearMAC(ctx context.Context, vf *virtFn, d *Device) error {
+func (m *Manager) pinOrClearMAC(ctx context.Context, vf *virtFn, d *VFDevice) error {
 	if vf.netdev == nil || !d.onlyPinsMAC() && !d.Original.ClearedMAC {
 		return nil
 	}
@@ -49,7 +49,7 @@ func (m *Manager) pinOrClearMAC(ctx context.Context, vf *virtFn, d *Device) erro
 
 // macToAssign returns the value for [Original.AssignedMAC] of a device whose interface has just been read. found is the
 // VF's entry.
-func (m *Manager) macToAssign(vf *virtFn, d *Device, cfg types.DeviceConfig, found VFSettings) string {
+func (m *Manager) macToAssign(vf *virtFn, d *VFDevice, cfg types.DeviceConfig, found VFSettings) string {
 	switch {
 	case cfg.RDMA && !vf.pf.infiniBand && m.sysfs.lacksNodeGUID(vf.addr):
 		// mlx5 derives the node GUID, without which rdma_cm finds no device, from the administrative MAC address.
@@ -71,7 +71,7 @@ func checksSpoofing(cfg types.DeviceConfig, now VFSettings) bool {
 
 // adminMAC returns the administrative MAC address that the prepared VF needs, or "" if it needs none. now is the VF's
 // current entry.
-func (d *Device) adminMAC(cfg types.DeviceConfig, pf *physFn, now VFSettings) string {
+func (d *VFDevice) adminMAC(cfg types.DeviceConfig, pf *physFn, now VFSettings) string {
 	switch was := d.Original; {
 	case pf.infiniBand:
 		return ""
@@ -119,7 +119,7 @@ func (m *Manager) pinAdminMAC(ctx context.Context, vf *virtFn, mac string) error
 
 // macBeforeRebind returns the administrative MAC address to restore before the original driver is bound again. changed
 // is false if the entry needs no change. A recreated VF keeps its new address.
-func (m *Manager) macBeforeRebind(ctx context.Context, vf *virtFn, d *Device) (mac string, changed bool, err error) {
+func (m *Manager) macBeforeRebind(ctx context.Context, vf *virtFn, d *VFDevice) (mac string, changed bool, err error) {
 	if vf.pf.ifName == "" || d.wasRecreated() {
 		return "", false, nil
 	}
@@ -136,7 +136,7 @@ func (m *Manager) macBeforeRebind(ctx context.Context, vf *virtFn, d *Device) (m
 // stays unchanged, because setting an address would stop the VF from choosing its own. That does not hold for an
 // address that may have been fixed, unless a CNI plugin is in charge of it.
 func (m *Manager) restoreAdminMAC(
-	ctx context.Context, vf *virtFn, d *Device, cfg types.DeviceConfig, now string,
+	ctx context.Context, vf *virtFn, d *VFDevice, cfg types.DeviceConfig, now string,
 ) error {
 	was := d.Original
 	switch {

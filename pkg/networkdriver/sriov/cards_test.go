@@ -43,12 +43,12 @@ func (m *model) rebindVF(t *testing.T, id int) {
 	}
 }
 
-func (m *model) drift(t *testing.T, d device.Device, cfg types.DeviceConfig) error {
+func (m *model) drift(t *testing.T, d device.Extended, cfg types.DeviceConfig) error {
 	return m.manager.Check(t.Context(), []types.Prepared{{Device: d, Config: cfg}})[0]
 }
 
 // restart returns the device as another agent reads it from the store.
-func (m *model) restart(t *testing.T, d device.Device, store device.Store) device.Device {
+func (m *model) restart(t *testing.T, d device.Extended, store device.Store) device.Extended {
 	data, err := d.Encode(store)
 	require.NoError(t, err)
 	m.start(Params{Owners: m.manager.owners})
@@ -311,7 +311,7 @@ func TestVFIOUnbindsConcurrently(t *testing.T) {
 		}
 		start := time.Now()
 		var all sync.WaitGroup
-		for _, d := range []*Device{m.vf(t, 0), m.vf(t, 1), m.vf(t, 2)} {
+		for _, d := range []*VFDevice{m.vf(t, 0), m.vf(t, 1), m.vf(t, 2)} {
 			all.Go(func() {
 				_, err := d.Setup(t.Context(), onVFIO(5))
 				assert.NoError(t, err)

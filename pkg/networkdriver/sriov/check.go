@@ -25,7 +25,7 @@ func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	errs := make([]error, len(devices))
 	tables := map[string]*vfTable{}
 	for i, p := range devices {
-		d, ok := p.Device.(*Device)
+		d, ok := p.Device.(*VFDevice)
 		switch {
 		case !ok || d.Original == nil:
 		case ctx.Err() != nil:
@@ -38,7 +38,7 @@ func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 }
 
 // check checks one VF. It caches the VF tables in tables, by the PF's PCI address.
-func (m *Manager) check(d *Device, cfg types.DeviceConfig, tables map[string]*vfTable) error {
+func (m *Manager) check(d *VFDevice, cfg types.DeviceConfig, tables map[string]*vfTable) error {
 	pf, err := m.sysfs.linkBase(d.Addr, "physfn")
 	if err != nil {
 		return err
@@ -73,7 +73,7 @@ func (m *Manager) check(d *Device, cfg types.DeviceConfig, tables map[string]*vf
 }
 
 // checkEntry compares the VF's entry with the configuration.
-func (t *vfTable) checkEntry(d *Device, cfg types.DeviceConfig) error {
+func (t *vfTable) checkEntry(d *VFDevice, cfg types.DeviceConfig) error {
 	switch {
 	case t.err != nil || t.settings == nil: // without a VF table, there is nothing to compare
 		return t.err

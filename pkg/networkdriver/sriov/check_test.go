@@ -17,7 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-func prepared(t *testing.T, d device.Device, cfg types.DeviceConfig) types.Prepared {
+func prepared(t *testing.T, d device.Extended, cfg types.DeviceConfig) types.Prepared {
 	t.Helper()
 	dev, err := devicetest.From(d.Setup(t.Context(), cfg))
 	require.NoError(t, err)
@@ -106,15 +106,15 @@ func TestVFRecreated(t *testing.T) {
 	node.kernel.vfs[pf][0] = VFSettings{MAC: l.MAC}
 	inPod, err := devicetest.From(p.Device.Setup(t.Context(), p.Config))
 	require.NoError(t, err)
-	unknown := *recreated.(*Device)
-	original := *recreated.(*Device).Original
+	unknown := *recreated.(*VFDevice)
+	original := *recreated.(*VFDevice).Original
 	unknown.Original = &original
 	original.Settings = nil // the host's settings are unknown for an interface that is in a pod
 	require.Equal(t, &unknown, inPod)
 	require.Equal(t, VFSettings{VLAN: 5, MAC: l.MAC}, node.kernel.vfs[pf][0])
 	node.showNetdev(l)
 
-	for _, dev := range []device.Device{recreated, device.From(p.Device)} {
+	for _, dev := range []device.Extended{recreated, device.From(p.Device)} {
 		node.kernel.vfs[pf][0] = VFSettings{VLAN: 5, MAC: l.MAC}
 		require.NoError(t, release(t.Context(), dev, p.Config))
 		require.Equal(t, VFSettings{VLAN: 7, MAC: l.MAC}, node.kernel.vfs[pf][0], "the VLAN is the PF's, the address the VF's")

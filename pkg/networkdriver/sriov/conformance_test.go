@@ -117,7 +117,7 @@ type tamperingNode struct {
 	tamper func(*model) error
 }
 
-func (n tamperingNode) Attach(ctx context.Context, d device.Device, cfg types.DeviceConfig) error {
+func (n tamperingNode) Attach(ctx context.Context, d device.Extended, cfg types.DeviceConfig) error {
 	if err := n.Host.Attach(ctx, d, cfg); err != nil || d.Info().VF.Index != 0 {
 		return err
 	}
@@ -129,7 +129,7 @@ func TestConformanceFindsViolations(t *testing.T) {
 		suite := conformance.Suite{
 			Node: tamperingNode{m.host, m, tamper}, Manager: m.manager,
 			Device: m.vf(t, 0), Peer: m.vf(t, 1), VLAN: conformanceVLAN,
-			Journal: func(device.Device, types.DeviceConfig) (func() error, error) {
+			Journal: func(device.Extended, types.DeviceConfig) (func() error, error) {
 				journaled++
 				return func() error { journaled--; return nil }, nil
 			},
@@ -156,7 +156,7 @@ type retuningNode struct {
 	retune func()
 }
 
-func (n retuningNode) State(ctx context.Context, d device.Device) (conformance.State, error) {
+func (n retuningNode) State(ctx context.Context, d device.Extended) (conformance.State, error) {
 	defer n.retune()
 	return n.Host.State(ctx, d)
 }

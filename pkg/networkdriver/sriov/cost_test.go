@@ -87,7 +87,7 @@ func openedForOnePod(t *testing.T, vfs int) (o opened) {
 		take := watchOpens(t, node.root)
 
 		cfg := withVLAN(100)
-		pod := prepared(t, all[vfs-1].Device.(*Device), cfg)
+		pod := prepared(t, all[vfs-1].Device.(*VFDevice), cfg)
 		isPrepared.Store(true)
 		isInPod.Store(true)
 		require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{pod}))
@@ -99,7 +99,7 @@ func openedForOnePod(t *testing.T, vfs int) (o opened) {
 		isInPod.Store(false)
 		require.NoError(t, LeaveVLAN(t.Context(), pod.Device, cfg, func() error { return nil }))
 		linkEvent()
-		require.NoError(t, pod.Device.(*Device).Free(t.Context(), cfg))
+		require.NoError(t, pod.Device.(*VFDevice).Free(t.Context(), cfg))
 		isPrepared.Store(false)
 		linkEvent()
 		o.end = take()

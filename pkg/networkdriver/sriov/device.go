@@ -19,8 +19,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// Device is one SR-IOV virtual function. It is immutable. Its JSON form is stored in the claim status record.
-type Device struct {
+// VFDevice is one SR-IOV virtual function. It is immutable. Its JSON form is stored in the claim status record.
+type VFDevice struct {
 	// Addr is the PCI address, which identifies the device.
 	Addr string `json:"pciAddr"`
 	// KernelIfaceName is the interface name on the host. It is empty for a VF without an interface.
@@ -64,7 +64,7 @@ type Device struct {
 	// rdma is the interface's RDMA device. A hardware RDMA device is read from the kernel and not stored. The journal
 	// stores the name of a software one (Soft-RoCE), because the kernel destroys that device when the interface moves
 	// into a pod.
-	rdma rdma.Device
+	rdma rdma.IBDevice
 	// linkMoved is true if the record says that the VF had no interface at Setup, but the VF now has one outside the
 	// host network namespace.
 	linkMoved bool
@@ -99,7 +99,7 @@ type Original struct {
 	// LentMAC is the MAC address that the agent generated for a userspace driver, if the VF had none.
 	LentMAC string `json:"lentMAC,omitempty"`
 	// AssignedMAC is the MAC address that the PF assigns to the VF during the claim. The VF's driver is rebound to adopt
-	// the address, and again at release, unless the address is only pinned (see [Device.onlyPinsMAC]).
+	// the address, and again at release, unless the address is only pinned (see [VFDevice.onlyPinsMAC]).
 	AssignedMAC string `json:"assignedMAC,omitempty"`
 	// ClearedMAC is true if the entry's address is cleared during the claim, and set again at release (see fixedmac.go).
 	ClearedMAC bool `json:"clearedMAC,omitempty"`
@@ -109,8 +109,8 @@ type Original struct {
 	TrafficClass uint8 `json:"trafficClass,omitempty"`
 	// Settings are the interface's ethtool settings, or nil if unknown. Only the journal stores them.
 	Settings nic.Settings `json:"-"`
-	// Addresses are the addresses to restore after [Device.Rebind] has recreated the interface. Only the journal stores
-	// them.
+	// Addresses are the addresses to restore after [VFDevice.Rebind] has recreated the interface. Only the journal
+	// stores them.
 	Addresses nic.Addressing `json:"-"`
 	// Rights holds all VF settings of a VF that a CNI plugin attaches, because the plugin may change any of them. Only
 	// the journal stores them: a forged record would otherwise grant a VF permissions permanently.
@@ -123,7 +123,7 @@ type Original struct {
 }
 
 // unbinds reports whether the claim of a prepared VF unbinds its original driver.
-func (d *Device) unbinds() bool {
+func (d *VFDevice) unbinds() bool {
 	o := d.Original
 	return o.Rebound || o.AssignedMAC != "" && o.Link.Name != "" && !d.onlyPinsMAC()
 }
@@ -145,7 +145,7 @@ type Rates struct {
 	MaxTx int `json:"maxTx,omitempty"`
 }
 
-var _ device.Device = (*Device)(nil)
+var _ device.Extended = (*VFDevice)(nil)
 
 var traits = device.Traits{
 	Manager:    types.DeviceManagerTypeSRIOV,
@@ -156,8 +156,8 @@ var traits = device.Traits{
 	IgnoresParentIfNames: true,
 }
 
-// Info implements [device.Device].
-func (d *Device) Info() device.Info {
+// Info implements [device.Extended].
+func (d *VFDevice) Info() device.Info {
 	facts := cmp.Or(d.facts, &filterFacts{})
 	return device.Info{
 		Traits: traits, Name: d.name(), KernelIfName: d.KernelIfaceName, MTU: d.MTU, MAC: d.MAC, LinkSpeed: d.LinkSpeed,
@@ -171,34 +171,34 @@ func (d *Device) Info() device.Info {
 			PFMTU: d.pfMTU,
 		},
 		LinkType:       d.linkType(),
-		Limits:         devicefit.Device{IsBoundToUserspace: !d.hasLink() && !d.rdmaOnly},
+		Limits:         devicefit.Facts{IsBoundToUserspace: !d.hasLink() && !d.rdmaOnly},
 		CheckConfig:    d.checkConfig,
 		ReadRDMADevice: d.currentRDMADevice, FreeWith: d.freeWith,
 	}
 }
 
-// These methods of [device.Device] follow from Info and Encode.
+// These methods of [device.Extended] follow from Info and Encode.
 
-func (d *Device) IfName() string                        { return d.name() }
-func (d *Device) KernelIfName() string                  { return d.KernelIfaceName }
-func (d *Device) Attrs() types.Attributes               { return d.Info().Attributes() }
-func (d *Device) Validate(cfg types.DeviceConfig) error { return d.Info().Validate(cfg) }
-func (d *Device) MarshalJSON() ([]byte, error)          { return d.Encode(device.ClaimStatus) }
+func (d *VFDevice) IfName() string                        { return d.name() }
+func (d *VFDevice) KernelIfName() string                  { return d.KernelIfaceName }
+func (d *VFDevice) Attrs() types.Attributes               { return d.Info().Attributes() }
+func (d *VFDevice) Validate(cfg types.DeviceConfig) error { return d.Info().Validate(cfg) }
+func (d *VFDevice) MarshalJSON() ([]byte, error)          { return d.Encode(device.ClaimStatus) }
 
-func (d *Device) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return d.Info().Match(f) }
+func (d *VFDevice) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return d.Info().Match(f) }
 
-func (d *Device) name() string { return device.PCIName(d.Addr) }
+func (d *VFDevice) name() string { return device.PCIName(d.Addr) }
 
-func (d *Device) linkType() device.LinkType {
+func (d *VFDevice) linkType() device.LinkType {
 	if d.infiniBand {
 		return device.LinkInfiniBand
 	}
 	return device.LinkEthernet
 }
 
-func (d *Device) ownerKey() string { return nic.PCI(d.Addr).Key() }
+func (d *VFDevice) ownerKey() string { return nic.PCI(d.Addr).Key() }
 
-func (d *Device) currentRDMADevice() rdma.Device {
+func (d *VFDevice) currentRDMADevice() rdma.IBDevice {
 	if d.rdma.Name == "" {
 		return d.rdma
 	}
@@ -207,7 +207,7 @@ func (d *Device) currentRDMADevice() rdma.Device {
 
 // Link is based on the interface that a prepared VF had at Setup, whatever driver is bound now. A rebind by
 // someone else must not stop the interface from returning to the host.
-func (d *Device) Link() nic.Identity {
+func (d *VFDevice) Link() nic.Identity {
 	if !d.hasLink() {
 		return nic.Identity{}
 	}
@@ -218,7 +218,7 @@ func (d *Device) Link() nic.Identity {
 	return id
 }
 
-func (d *Device) hasLink() bool {
+func (d *VFDevice) hasLink() bool {
 	if d.Original != nil {
 		return !d.Original.Rebound && (d.Original.Link.Name != "" || d.linkMoved)
 	}
@@ -226,7 +226,7 @@ func (d *Device) hasLink() bool {
 }
 
 // HostState omits the MAC address if the VF was recreated, because the new VF keeps its own.
-func (d *Device) HostState() nic.State {
+func (d *VFDevice) HostState() nic.State {
 	if d.Original == nil {
 		return nic.State{}
 	}
@@ -240,7 +240,7 @@ func (d *Device) HostState() nic.State {
 }
 
 // checkConfig refuses a configuration that does not fit the driver that the VF has or is going to get.
-func (d *Device) checkConfig(cfg types.DeviceConfig) error {
+func (d *VFDevice) checkConfig(cfg types.DeviceConfig) error {
 	switch {
 	case d.infiniBand && cfg.VLAN() != 0:
 		return problem.Errorf("vlan: %s is an InfiniBand VF, which has no VLANs", d.name()).
@@ -268,11 +268,11 @@ func (d *Device) checkConfig(cfg types.DeviceConfig) error {
 	return nil
 }
 
-// Merge implements [device.Device]. All published attributes of a prepared VF stay as they were when the
+// Merge implements [device.Extended]. All published attributes of a prepared VF stay as they were when the
 // scheduler allocated it, not only those that a scan cannot see. The exception is the link speed, which belongs to the
 // PF.
-func (d *Device) Merge(prepared types.Device) types.Device {
-	p, ok := prepared.(*Device)
+func (d *VFDevice) Merge(prepared types.Device) types.Device {
+	p, ok := prepared.(*VFDevice)
 	if !ok || p.Addr != d.Addr {
 		return d
 	}
@@ -291,9 +291,9 @@ func (d *Device) Merge(prepared types.Device) types.Device {
 	return &merged
 }
 
-// Exposure implements [device.Device]. Containers get either the VF's RDMA device or its VFIO group, whichever the
+// Exposure implements [device.Extended]. Containers get either the VF's RDMA device or its VFIO group, whichever the
 // claim requests.
-func (d *Device) Exposure(cfg types.DeviceConfig) (e types.Exposure, err error) {
+func (d *VFDevice) Exposure(cfg types.DeviceConfig) (e types.Exposure, err error) {
 	e.Address = d.Addr
 	if cfg.RDMA {
 		e.Nodes, err = d.manager.rdma.DeviceFiles(cmp.Or(d.currentRDMADevice(), d.rdma), d.Addr)

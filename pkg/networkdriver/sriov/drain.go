@@ -21,7 +21,7 @@ const withdrawDelay = 2 * time.Second
 // asks for the change. withdraw has the same meaning as in [result].
 //
 // No claim can get a VF between the search for users and the change. The VFs are withdrawn before the search, and
-// [Device.Setup] checks for a withdrawal after it has recorded its ownership of the VF. The search would find that
+// [VFDevice.Setup] checks for a withdrawal after it has recorded its ownership of the VF. The search would find that
 // ownership.
 func (p *provisioner) awaitIdle(ctx context.Context, pf *pfState, t target, field, change string,
 ) (_ finding, withdraw bool) {
@@ -90,7 +90,7 @@ func (m *Manager) checkNotWithdrawn(pfAddr, pfName string) error {
 
 // checkAvailable refuses a new claim for a VF whose PF is about to be reset. Otherwise, a queue of pending pods would keep
 // the VFs in use indefinitely.
-func (d *Device) checkAvailable() error {
+func (d *VFDevice) checkAvailable() error {
 	pfAddr, _ := d.manager.sysfs.linkBase(d.Addr, "physfn") // the caller's next step reports a missing VF
 	return d.manager.checkNotWithdrawn(pfAddr, d.PFName)
 }

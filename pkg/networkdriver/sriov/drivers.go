@@ -22,14 +22,14 @@ import (
 // Drivers tracks the driver changes of the node's VFs. Successive managers must share one.
 type Drivers struct {
 	// own is for managers that share no such state with other kinds of device.
-	own       vfio.Node
-	originals vfio.Originals[Device]
+	own       vfio.NodeState
+	originals vfio.Originals[VFDevice]
 	// leftovers takes the tuning that a release could not restore. It may be nil.
 	leftovers *tuning.Leftovers
 }
 
 func (m *Manager) binder() vfio.Binder {
-	return vfio.Binder{Node: cmp.Or(m.bindings, &m.drivers.own), Bus: m.sysfs.bus(), Log: m.log, Noun: "VF"}
+	return vfio.Binder{NodeState: cmp.Or(m.bindings, &m.drivers.own), Bus: m.sysfs.bus(), Log: m.log, Noun: "VF"}
 }
 
 // checkCanBind returns why vfio-pci cannot or must not be bound to the VF. It changes nothing.
@@ -46,7 +46,7 @@ func (m *Manager) checkCanBind(vf *virtFn, allowedOverride string) error {
 
 // mustBind reports whether Setup has to bind a driver: either the requested driver, or the VF's current driver again,
 // so that the VF adopts [Original.AssignedMAC].
-func (m *Manager) mustBind(vf *virtFn, d *Device, cfg types.DeviceConfig) bool {
+func (m *Manager) mustBind(vf *virtFn, d *VFDevice, cfg types.DeviceConfig) bool {
 	switch {
 	case cfg.Driver != "":
 		return vf.driver != cfg.Driver
@@ -60,7 +60,7 @@ func (m *Manager) mustBind(vf *virtFn, d *Device, cfg types.DeviceConfig) bool {
 
 // unbindFor unbinds the VF's driver, and gives the VF the MAC address for the driver that is bound next. mac may be
 // empty.
-func (m *Manager) unbindFor(ctx context.Context, vf *virtFn, d *Device, driver, mac string) error {
+func (m *Manager) unbindFor(ctx context.Context, vf *virtFn, d *VFDevice, driver, mac string) error {
 	m.drivers.originals.Keep(d.Addr, d)
 	if err := m.binder().UnbindFor(ctx, d.Addr, driver); err != nil || mac == "" {
 		return err
@@ -74,7 +74,7 @@ func (m *Manager) bind(ctx context.Context, addr, driver string) error {
 
 // adoptAssignedMAC rebinds the VF's own driver with [Original.AssignedMAC], and gives the new interface the settings of
 // the old one.
-func (m *Manager) adoptAssignedMAC(ctx context.Context, vf *virtFn, d *Device) error {
+func (m *Manager) adoptAssignedMAC(ctx context.Context, vf *virtFn, d *VFDevice) error {
 	if err := m.unbindFor(ctx, vf, d, d.Driver, d.Original.AssignedMAC); err != nil {
 		return err
 	}
@@ -101,7 +101,8 @@ func (m *Manager) adoptAssignedMAC(ctx context.Context, vf *virtFn, d *Device) e
 
 // bindRequestedDriver binds the requested userspace driver to the prepared VF, which is already in its VLAN. It returns
 // the device with the minor number of its VFIO group.
-func (m *Manager) bindRequestedDriver(ctx context.Context, vf *virtFn, d *Device, driver, mac string) (*Device, error) {
+func (m *Manager) bindRequestedDriver(ctx context.Context, vf *virtFn, d *VFDevice, driver, mac string,
+) (*VFDevice, error) {
 	if vf.driver != driver {
 		if !d.Original.Rebound {
 			return nil, problem.Errorf("driver: the VF had %s bound to it and now has %s",
@@ -128,7 +129,7 @@ func (m *Manager) bindRequestedDriver(ctx context.Context, vf *virtFn, d *Device
 
 // hasLostDriver reports whether a prepared VF's pod has unbound its kernel driver. A recreated VF has the driver that
 // the node has chosen for it.
-func (d *Device) hasLostDriver() bool {
+func (d *VFDevice) hasLostDriver() bool {
 	return d.hasLink() && !nic.IsUserspaceDriver(d.Driver) && d.manager.binder().HasLost(d.Addr, d.Driver) &&
 		!d.wasRecreated()
 }
@@ -136,8 +137,8 @@ func (d *Device) hasLostDriver() bool {
 // restoreDriver binds the original driver again, waits for its interface, and returns the device with that interface.
 // It returns d itself if the original driver was never unbound. The administrative MAC address is restored while no
 // driver is bound, because a running driver would not notice the change. For releasing, see
-// [Device.leaveVLANUnbound].
-func (d *Device) restoreDriver(ctx context.Context, releasing *types.DeviceConfig) (*Device, error) {
+// [VFDevice.leaveVLANUnbound].
+func (d *VFDevice) restoreDriver(ctx context.Context, releasing *types.DeviceConfig) (*VFDevice, error) {
 	d.manager.binder().DropMinors(d.Addr) // the claim's containers have exited
 	if d.Original == nil || !d.unbinds() && !d.hasLostDriver() {
 		return d, nil
@@ -153,7 +154,7 @@ func (d *Device) restoreDriver(ctx context.Context, releasing *types.DeviceConfi
 	return &restored, nil
 }
 
-func (m *Manager) bindOriginalDriver(ctx context.Context, d *Device, releasing *types.DeviceConfig) error {
+func (m *Manager) bindOriginalDriver(ctx context.Context, d *VFDevice, releasing *types.DeviceConfig) error {
 	var vf *virtFn
 	// An earlier attempt may still wait for a process that can change the VF's MAC address.
 	err := m.binder().Changes.Do(ctx, d.Addr, func() (err error) {
@@ -190,7 +191,7 @@ func (m *Manager) bindOriginalDriver(ctx context.Context, d *Device, releasing *
 }
 
 // awaitInterface waits for the driver to create the interface, if the VF originally had one.
-func (m *Manager) awaitInterface(ctx context.Context, d *Device) error {
+func (m *Manager) awaitInterface(ctx context.Context, d *VFDevice) error {
 	if d.Original.Link.Name == "" {
 		return nil
 	}

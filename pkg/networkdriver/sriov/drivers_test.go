@@ -107,15 +107,15 @@ func newVFIONode(t *testing.T) *tree {
 }
 
 // rebindable returns the node's manager, with its sysfs, and the discovered VF.
-func rebindable(t *testing.T, node *tree) (*Manager, *Device, int) {
+func rebindable(t *testing.T, node *tree) (*Manager, *VFDevice, int) {
 	m, d, pf := discovered(t, node, Params{})
 	m.sysfs.write = node.writeSysfs
 	return m, d, pf
 }
 
 // release releases the VF as the executor does, which restores the name and address of a recreated interface.
-func (t *tree) release(ctx context.Context, dev device.Device, cfg types.DeviceConfig) error {
-	return device.Free(ctx, dev, cfg, func(restored device.Device) error {
+func (t *tree) release(ctx context.Context, dev device.Extended, cfg types.DeviceConfig) error {
+	return device.Free(ctx, dev, cfg, func(restored device.Extended) error {
 		want := restored.HostState()
 		index := t.indexOf(vfAddr)
 		t.rename(index, want.Name)
@@ -129,7 +129,7 @@ func (t *tree) release(ctx context.Context, dev device.Device, cfg types.DeviceC
 }
 
 // release releases a VF whose interface needs no repair.
-func release(ctx context.Context, dev device.Device, cfg types.DeviceConfig) error {
+func release(ctx context.Context, dev device.Extended, cfg types.DeviceConfig) error {
 	return dev.Free(ctx, cfg)
 }
 
@@ -241,7 +241,7 @@ func TestDriverOfItsOwn(t *testing.T) {
 	require.ErrorContains(t, err, "driver: the VF had vfio-pci bound to it and now has pci-stub; to fix it: bind vfio-pci again")
 	node.bind(vfAddr, "vfio-pci")
 
-	restored, err := dev.(*Device).restoreDriver(t.Context(), nil)
+	restored, err := dev.(*VFDevice).restoreDriver(t.Context(), nil)
 	require.NoError(t, err)
 	require.Same(t, dev, restored)
 	require.NoError(t, release(t.Context(), restored, onVFIO(5)))
@@ -312,7 +312,7 @@ func TestDriverRace(t *testing.T) {
 	m, d, _ := rebindable(t, node)
 	devices, _ := node.scan(m)
 	errs := make(chan error)
-	for _, dev := range []*Device{d, devices["0000-03-10-2"]} {
+	for _, dev := range []*VFDevice{d, devices["0000-03-10-2"]} {
 		go func() {
 			_, err := dev.Setup(t.Context(), onVFIO(5))
 			errs <- err
@@ -418,7 +418,7 @@ func TestDriverOfVFRecreated(t *testing.T) {
 	dev, err = devicetest.From(d.Setup(t.Context(), onVFIO(7)))
 	require.NoError(t, err)
 	node.remove("bus/pci/devices/" + vfAddr)
-	restored, err := dev.(*Device).restoreDriver(t.Context(), nil)
+	restored, err := dev.(*VFDevice).restoreDriver(t.Context(), nil)
 	require.NoError(t, err)
 	require.NoError(t, release(t.Context(), restored, onVFIO(7)))
 }
@@ -463,7 +463,7 @@ func TestDriverInUse(t *testing.T) {
 		}
 		for range 2 {
 			ctx, cancel := context.WithTimeout(t.Context(), driverbind.InterfaceTimeout)
-			_, err = dev.(*Device).restoreDriver(ctx, nil)
+			_, err = dev.(*VFDevice).restoreDriver(ctx, nil)
 			cancel()
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 		}
@@ -475,7 +475,7 @@ func TestDriverInUse(t *testing.T) {
 }
 
 // exposure returns the device files that containers get.
-func exposure(t *testing.T, dev device.Device, cfg types.DeviceConfig) types.Exposure {
+func exposure(t *testing.T, dev device.Extended, cfg types.DeviceConfig) types.Exposure {
 	t.Helper()
 	e, err := device.ExposureOf(dev, cfg)
 	require.NoError(t, err)

@@ -48,9 +48,9 @@ type journalData struct {
 	StaysTrusted   bool           `json:"staysTrusted,omitempty"`
 }
 
-// Encode implements [device.Device].
-func (d *Device) Encode(to device.Store) ([]byte, error) {
-	type fields Device // without the MarshalJSON method
+// Encode implements [device.Extended].
+func (d *VFDevice) Encode(to device.Store) ([]byte, error) {
+	type fields VFDevice // without the MarshalJSON method
 	if to == device.ClaimStatus {
 		return json.Marshal((*fields)(d))
 	}
@@ -74,7 +74,7 @@ func (d *Device) Encode(to device.Store) ([]byte, error) {
 }
 
 // withJournalData returns the device with the data that only the journal stores.
-func (d *Device) withJournalData(data []byte) (types.Device, error) {
+func (d *VFDevice) withJournalData(data []byte) (types.Device, error) {
 	var n journalData
 	if err := json.Unmarshal(data, &n); err != nil {
 		return nil, fmt.Errorf("decode VF: %w", err)
@@ -102,7 +102,7 @@ func (d *Device) withJournalData(data []byte) (types.Device, error) {
 	original.ignoresRouters = n.IgnoresRouters
 	original.staysTrusted = n.StaysTrusted
 	if n.SoftRDMA != "" {
-		complete.rdma = rdma.Device{Name: n.SoftRDMA, Soft: true}
+		complete.rdma = rdma.IBDevice{Name: n.SoftRDMA, Soft: true}
 		if err := complete.rdma.Check(); err != nil {
 			return nil, fmt.Errorf("decode VF: softRDMA: %w", err)
 		}
@@ -118,15 +118,15 @@ func (m *Manager) RestoreDevice(data []byte) (types.Device, error) {
 
 // Decode implements [device.Manager].
 func (m *Manager) Decode(data []byte, from device.Store) (types.Device, error) {
-	decode := func(data []byte) (*Device, error) { return m.decodeRecord(data, from) }
-	return device.Decode(data, from, decode, (*Device).withJournalData)
+	decode := func(data []byte) (*VFDevice, error) { return m.decodeRecord(data, from) }
+	return device.Decode(data, from, decode, (*VFDevice).withJournalData)
 }
 
 // decodeRecord tolerates unknown fields, because a newer agent may have written the record. It prefers sysfs to the
 // record unless the VF is gone; a forged driver name, for example, would leave the interface in the pod. Only the
 // interface's state before Setup is always taken from the record.
-func (m *Manager) decodeRecord(data []byte, from device.Store) (*Device, error) {
-	d := &Device{}
+func (m *Manager) decodeRecord(data []byte, from device.Store) (*VFDevice, error) {
+	d := &VFDevice{}
 	if err := json.Unmarshal(data, d); err != nil {
 		return nil, fmt.Errorf("decode VF: %w", err)
 	}
@@ -172,7 +172,7 @@ func (m *Manager) decodeRecord(data []byte, from device.Store) (*Device, error) 
 }
 
 // check validates the fields of a decoded device. The error names the field.
-func (d *Device) check() error {
+func (d *VFDevice) check() error {
 	switch {
 	case !nic.IsPCIAddr(d.Addr):
 		return fmt.Errorf("pciAddr: %.64q is not a PCI address such as 0000:03:00.1", d.Addr)

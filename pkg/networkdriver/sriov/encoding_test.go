@@ -30,7 +30,7 @@ func TestRestore(t *testing.T) {
 	restored, err := devicetest.From(m.Decode(data, device.Journal))
 	require.NoError(t, err)
 	require.Equal(t, "0000:03:00.0", restored.Info().VF.PF.Address, "the record of a share is checked against the PF")
-	restored.(*Device).facts = nil
+	restored.(*VFDevice).facts = nil
 	require.Equal(t, dev, restored)
 
 	// Another agent, whose node no longer has the device.
@@ -63,7 +63,7 @@ func TestRestoreForgedPF(t *testing.T) {
 	node.kernelVF("0000:04:00.0", 0, "0000:04:10.0", "ens2f0v0")
 	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
-	forged := *dev.(*Device)
+	forged := *dev.(*VFDevice)
 	forged.PFName = "ens2f0"
 	forged.VFID = 1
 	data, err := json.Marshal(&forged)
@@ -153,7 +153,7 @@ func TestRestoreOldRecord(t *testing.T) {
 	require.Equal(t, nic.State{Name: "ens1f0v0", AltNames: []string{"a"}, MTU: 1500, MAC: "02:00:00:00:00:03", Up: true}, dev.HostState(),
 		"what is not there is not known")
 	require.Equal(t, nic.PCI("0000:03:10.0"), dev.Link())
-	require.Equal(t, VFSettings{VLAN: 9, QoS: 1, MAC: "02:00:00:00:00:03"}, dev.(*Device).Original.VF)
+	require.Equal(t, VFSettings{VLAN: 9, QoS: 1, MAC: "02:00:00:00:00:03"}, dev.(*VFDevice).Original.VF)
 
 	_, err = newNode(t).manager(Params{}).Decode([]byte(strings.Replace(goodRecord, `["a"]`, `["a%b"]`, 1)), device.ClaimStatus)
 	require.NoError(t, err, "the kernel takes it for an alternative name")
@@ -194,7 +194,7 @@ func TestRestoreReboundVF(t *testing.T) {
 		require.NoError(t, err)
 		return record, pf
 	}
-	restore := func(t *testing.T, node *tree, record []byte) device.Device {
+	restore := func(t *testing.T, node *tree, record []byte) device.Extended {
 		dev, err := devicetest.From(node.manager(Params{}).Decode(record, device.ClaimStatus))
 		require.NoError(t, err)
 		// The record may be written again.
@@ -206,7 +206,7 @@ func TestRestoreReboundVF(t *testing.T) {
 		require.Equal(t, dev.HostState(), same.HostState())
 		return dev
 	}
-	restorePFSettings := func(t *testing.T, node *tree, dev device.Device, pf int) {
+	restorePFSettings := func(t *testing.T, node *tree, dev device.Extended, pf int) {
 		require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 	}
@@ -254,7 +254,7 @@ func TestSettingsAreNotRecorded(t *testing.T) {
 	m, d, _ := discovered(t, node, Params{})
 	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
-	require.NotEmpty(t, dev.(*Device).Original.Settings)
+	require.NotEmpty(t, dev.(*VFDevice).Original.Settings)
 	record, err := dev.Encode(device.ClaimStatus)
 	require.NoError(t, err)
 	require.NotContains(t, string(record), "settings")
@@ -262,15 +262,15 @@ func TestSettingsAreNotRecorded(t *testing.T) {
 	require.NoError(t, err)
 	forged, err := devicetest.From(m.Decode(note, device.ClaimStatus))
 	require.NoError(t, err, "an older agent takes a note")
-	require.Nil(t, forged.(*Device).Original.Settings)
+	require.Nil(t, forged.(*VFDevice).Original.Settings)
 
-	_, err = forged.(*Device).withJournalData([]byte(`{"settings":{"ring sizes":[-1]}}`))
+	_, err = forged.(*VFDevice).withJournalData([]byte(`{"settings":{"ring sizes":[-1]}}`))
 	require.ErrorContains(t, err, "decode VF")
-	_, err = forged.(*Device).withJournalData([]byte(`{"settings":{"ring sizes":[` + strings.Repeat("1,", 5000) + `1]}}`))
+	_, err = forged.(*VFDevice).withJournalData([]byte(`{"settings":{"ring sizes":[` + strings.Repeat("1,", 5000) + `1]}}`))
 	require.ErrorContains(t, err, `settings: "ring sizes": 5001 numbers are more than`)
-	before, err := forged.(*Device).withJournalData(record)
+	before, err := forged.(*VFDevice).withJournalData(record)
 	require.NoError(t, err, "an older agent has noted none")
-	require.Nil(t, before.(*Device).Original.Settings)
+	require.Nil(t, before.(*VFDevice).Original.Settings)
 }
 
 func FuzzJournalData(f *testing.F) {
@@ -280,16 +280,16 @@ func FuzzJournalData(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		dev, err := devicetest.From(m.Decode([]byte(goodRecord), device.ClaimStatus))
 		require.NoError(t, err)
-		updated, err := dev.(*Device).withJournalData(data)
+		updated, err := dev.(*VFDevice).withJournalData(data)
 		if err != nil {
 			return
 		}
 		again, err := device.From(updated).Encode(device.Journal)
 		require.NoError(t, err)
-		same, err := dev.(*Device).withJournalData(again)
+		same, err := dev.(*VFDevice).withJournalData(again)
 		require.NoError(t, err)
 		require.Equal(t, updated, same)
-		require.Nil(t, dev.(*Device).Original.Settings, "devices are immutable")
+		require.Nil(t, dev.(*VFDevice).Original.Settings, "devices are immutable")
 	})
 }
 
@@ -310,11 +310,11 @@ func FuzzDecode(f *testing.F) {
 		require.NoError(t, err)
 		again, err := devicetest.From(m.Decode(out, device.ClaimStatus))
 		require.NoError(t, err)
-		if link := &dev.(*Device).Original.Link; len(link.AltNames) == 0 {
+		if link := &dev.(*VFDevice).Original.Link; len(link.AltNames) == 0 {
 			link.AltNames = nil // an empty list equals nil
 		}
 		require.Equal(t, dev, again)
-		require.Equal(t, device.PCIName(dev.(*Device).Addr), dev.Info().Name)
+		require.Equal(t, device.PCIName(dev.(*VFDevice).Addr), dev.Info().Name)
 		require.NotContains(t, dev.HostState().Name, "/")
 		require.NoError(t, dev.Validate(types.DeviceConfig{}))
 	})

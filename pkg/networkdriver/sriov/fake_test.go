@@ -203,14 +203,14 @@ func withState(p Params) Params {
 }
 
 // scan returns the snapshot's devices and the reasons for skipped devices, both by name.
-func (t *tree) scan(m *Manager) (devices map[string]*Device, skipped map[string]string) {
+func (t *tree) scan(m *Manager) (devices map[string]*VFDevice, skipped map[string]string) {
 	t.tb.Helper()
 	s, err := m.scan()
 	require.NoError(t.tb, err)
-	devices = map[string]*Device{}
+	devices = map[string]*VFDevice{}
 	skipped = map[string]string{}
 	for _, d := range s.Devices {
-		devices[device.InfoOf(d).Name] = d.(*Device)
+		devices[device.InfoOf(d).Name] = d.(*VFDevice)
 	}
 	for _, sk := range s.Skipped {
 		skipped[sk.Device] = sk.Reason

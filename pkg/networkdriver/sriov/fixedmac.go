@@ -16,21 +16,21 @@ import (
 )
 
 // mayHaveFixedMAC reports whether a prepared VF was found with an entry that is either fixed or a copy.
-func (d *Device) mayHaveFixedMAC() bool {
+func (d *VFDevice) mayHaveFixedMAC() bool {
 	was := d.Original
 	return nicdriver.MirrorsVFAddress(d.pfDriver) && was.VF.MAC != "" && was.VF.MAC == was.Link.MAC
 }
 
 // needsClearedMAC returns the value for [Original.ClearedMAC]. found is the VF's entry. An assigned address replaces
 // the fixed one, and a trusted VF may take any address.
-func (d *Device) needsClearedMAC(cfg types.DeviceConfig, found VFSettings) bool {
+func (d *VFDevice) needsClearedMAC(cfg types.DeviceConfig, found VFSettings) bool {
 	mayChangeMAC := !cfg.KeepsMAC || cfg.AllowsSpoofing() || cfg.MAC != ""
 	return mayChangeMAC && d.mayHaveFixedMAC() && d.Original.AssignedMAC == "" &&
 		cfg.Driver == "" && !cfg.AllocateOnly && !isTrusted(cfg, found)
 }
 
 // clearAdminMAC lets a VF choose its address. Its interface must have the original one.
-func (m *Manager) clearAdminMAC(ctx context.Context, vf *virtFn, d *Device) error {
+func (m *Manager) clearAdminMAC(ctx context.Context, vf *virtFn, d *VFDevice) error {
 	if err := m.setAdminMAC(ctx, vf, ""); err != nil || vf.pf.driver != "igb" || vf.netdev == nil {
 		return err
 	}

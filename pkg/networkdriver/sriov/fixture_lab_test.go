@@ -72,8 +72,9 @@ func startLab(t testing.TB, log slog.Handler) *lab {
 		require.NoError(t, <-ended)
 	})
 
-	l.waitFor(t, "the VFs and their interfaces", func(devices map[string]*Device, _ map[string]string) bool {
-		return len(devices) == labVFs && !slices.ContainsFunc(slices.Collect(maps.Values(devices)), func(d *Device) bool { return d.KernelIfaceName == "" })
+	l.waitFor(t, "the VFs and their interfaces", func(devices map[string]*VFDevice, _ map[string]string) bool {
+		return len(devices) == labVFs && !slices.ContainsFunc(slices.Collect(maps.Values(devices)),
+			func(d *VFDevice) bool { return d.KernelIfaceName == "" })
 	})
 	return l
 }
@@ -87,7 +88,7 @@ func (l *lab) publish(s types.Snapshot) {
 }
 
 // waitFor waits until the last publication meets the condition. Its timeout is longer than the poll interval.
-func (l *lab) waitFor(t testing.TB, what string, ok func(devices map[string]*Device, skipped map[string]string) bool) map[string]*Device {
+func (l *lab) waitFor(t testing.TB, what string, ok func(devices map[string]*VFDevice, skipped map[string]string) bool) map[string]*VFDevice {
 	t.Helper()
 	timeout := time.After(6 * rescan.PollInterval)
 	for {
@@ -95,10 +96,10 @@ func (l *lab) waitFor(t testing.TB, what string, ok func(devices map[string]*Dev
 		s := l.last
 		next := l.published
 		l.mu.Unlock()
-		devices := map[string]*Device{}
+		devices := map[string]*VFDevice{}
 		skipped := map[string]string{}
 		for _, d := range s.Devices {
-			if dev := d.(*Device); dev.PFName == l.pfName {
+			if dev := d.(*VFDevice); dev.PFName == l.pfName {
 				devices[device.InfoOf(d).Name] = dev
 			}
 		}
@@ -117,9 +118,9 @@ func (l *lab) waitFor(t testing.TB, what string, ok func(devices map[string]*Dev
 }
 
 // device waits until the VF with this index is published with an interface.
-func (l *lab) device(t testing.TB, vf int) *Device {
+func (l *lab) device(t testing.TB, vf int) *VFDevice {
 	t.Helper()
-	find := func(devices map[string]*Device) *Device {
+	find := func(devices map[string]*VFDevice) *VFDevice {
 		for _, d := range devices {
 			if d.VFID == vf && d.KernelIfaceName != "" {
 				return d
@@ -127,7 +128,7 @@ func (l *lab) device(t testing.TB, vf int) *Device {
 		}
 		return nil
 	}
-	return find(l.waitFor(t, fmt.Sprintf("VF %d", vf), func(devices map[string]*Device, _ map[string]string) bool {
+	return find(l.waitFor(t, fmt.Sprintf("VF %d", vf), func(devices map[string]*VFDevice, _ map[string]string) bool {
 		return find(devices) != nil
 	}))
 }

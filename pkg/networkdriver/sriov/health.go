@@ -38,7 +38,7 @@ func (m *Manager) Examine(ctx context.Context, devices []types.Prepared, fresh b
 	pfErrors := map[string]error{} // keyed by PF name
 	bound := bindings{sysfs: m.sysfs, byDriver: map[string]map[string]bool{}}
 	for i, p := range devices {
-		d, ok := p.Device.(*Device)
+		d, ok := p.Device.(*VFDevice)
 		if !ok {
 			continue
 		}
@@ -78,7 +78,7 @@ func (m *Manager) Examine(ctx context.Context, devices []types.Prepared, fresh b
 }
 
 // examinePort reads the state of a VF's PF.
-func (m *Manager) examinePort(d *Device, fresh bool) (*port, error) {
+func (m *Manager) examinePort(d *VFDevice, fresh bool) (*port, error) {
 	addr, err := m.sysfs.linkBase(d.Addr, "physfn")
 	if err != nil {
 		return nil, err
@@ -161,7 +161,7 @@ func (m *Manager) linkFault(pf *physFn) (*types.Fault, error) {
 }
 
 // faultsOn returns the health conditions of a VF that follow from the state of its PF.
-func (m *Manager) faultsOn(pf *port, d *Device, cfg types.DeviceConfig) (faults []types.Fault, _ error) {
+func (m *Manager) faultsOn(pf *port, d *VFDevice, cfg types.DeviceConfig) (faults []types.Fault, _ error) {
 	add := func(cause types.Cause, message string) {
 		faults = append(faults, types.Fault{Cause: cause, Of: types.OfVF, Message: message})
 	}
@@ -223,7 +223,7 @@ type bindings struct {
 }
 
 // fault returns a health condition if a prepared VF has lost its driver, or nil. The scan covers unprepared VFs.
-func (b *bindings) fault(d *Device, cfg types.DeviceConfig) (*types.Fault, error) {
+func (b *bindings) fault(d *VFDevice, cfg types.DeviceConfig) (*types.Fault, error) {
 	if d.Original == nil {
 		return nil, nil
 	}

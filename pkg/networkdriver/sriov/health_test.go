@@ -140,7 +140,7 @@ func BenchmarkExamine(b *testing.B) {
 	require.NoError(b, err)
 	require.Len(b, s.Devices, 256)
 	for _, d := range s.Devices {
-		found := *d.(*Device)
+		found := *d.(*VFDevice)
 		found.Original = &Original{}
 		all = append(all, types.Prepared{Device: &found})
 	}

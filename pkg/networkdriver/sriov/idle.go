@@ -18,14 +18,14 @@ import (
 // before it returns, and the release cleans up after a VF that has returned in that VLAN.
 
 // changesVLAN reports whether the claim puts the VF into another VLAN than it had.
-func (d *Device) changesVLAN(cfg types.DeviceConfig) bool {
+func (d *VFDevice) changesVLAN(cfg types.DeviceConfig) bool {
 	return !cfg.AllocateOnly && !d.infiniBand && d.Original != nil && !settingsFor(cfg).sameVLAN(d.Original.VF)
 }
 
-// LeaveVLAN restores the VLAN of a prepared VF, and does nothing for other devices. [Device.Setup] applies the claim's
-// VLAN again. silence must set the interface down, so that no frame of the pod leaves in the restored VLAN.
+// LeaveVLAN restores the VLAN of a prepared VF, and does nothing for other devices. [VFDevice.Setup] applies the
+// claim's VLAN again. silence must set the interface down, so that no frame of the pod leaves in the restored VLAN.
 func LeaveVLAN(ctx context.Context, dev types.Device, cfg types.DeviceConfig, silence func() error) error {
-	d, ok := dev.(*Device)
+	d, ok := dev.(*VFDevice)
 	if !ok || !d.hasLink() || !d.changesVLAN(cfg) {
 		return nil
 	}
@@ -36,7 +36,7 @@ func LeaveVLAN(ctx context.Context, dev types.Device, cfg types.DeviceConfig, si
 // leaveVLANUnbound restores the VLAN of a VF that has no driver and so cannot send, which keeps its next interface out of
 // the VLAN of the configuration that is being released. It does nothing if releasing is nil. A failure is only logged,
 // because the VF needs its driver, and the release tries again and cleans up.
-func (d *Device) leaveVLANUnbound(ctx context.Context, releasing *types.DeviceConfig) {
+func (d *VFDevice) leaveVLANUnbound(ctx context.Context, releasing *types.DeviceConfig) {
 	if releasing == nil || !d.changesVLAN(*releasing) {
 		return
 	}
@@ -47,7 +47,7 @@ func (d *Device) leaveVLANUnbound(ctx context.Context, releasing *types.DeviceCo
 
 // restoreVLAN calls before and then restores the VLAN, unless the VF has it already. It changes nothing on a PF without
 // a VF table, because the next attach could not see that it has to apply the claim's VLAN.
-func (m *Manager) restoreVLAN(ctx context.Context, d *Device, cfg types.DeviceConfig, before func() error,
+func (m *Manager) restoreVLAN(ctx context.Context, d *VFDevice, cfg types.DeviceConfig, before func() error,
 ) (changed bool, _ error) {
 	vf, err := m.sysfs.virtFnOf(d)
 	if err != nil || !vf.pf.reachable() {
@@ -68,7 +68,7 @@ func (m *Manager) restoreVLAN(ctx context.Context, d *Device, cfg types.DeviceCo
 }
 
 // isIdle reports whether a VF waits on the host as [LeaveVLAN] has left it.
-func (m *Manager) isIdle(d *Device, table *vfTable) bool {
+func (m *Manager) isIdle(d *VFDevice, table *vfTable) bool {
 	dev, _ := m.sysfs.netdev(d.Addr)
 	return dev != nil && d.hasLink() && table.settings[d.VFID].sameVLAN(d.Original.VF) && !d.wasRecreated()
 }
@@ -82,7 +82,7 @@ func isLearned(a nic.Address) bool {
 func isConfigured(a nic.Address) bool { return !isLearned(a) && a.Scope != unix.RT_SCOPE_LINK }
 
 // withoutLearned keeps the release from restoring what the host had learned in the claim's VLAN before a driver rebind.
-func (d *Device) withoutLearned() *Device {
+func (d *VFDevice) withoutLearned() *VFDevice {
 	next := *d
 	original := *d.Original
 	original.Addresses = nic.Addressing{}
@@ -92,7 +92,7 @@ func (d *Device) withoutLearned() *Device {
 
 // removeHostFromVLAN removes what the host may have learned in the claim's VLAN. The agent leaves the interface down, so
 // one that is up or has a lease was configured by someone else.
-func (m *Manager) removeHostFromVLAN(ctx context.Context, d *Device, cfg types.DeviceConfig,
+func (m *Manager) removeHostFromVLAN(ctx context.Context, d *VFDevice, cfg types.DeviceConfig,
 ) (replugged bool, _ error) {
 	if dev, _ := m.sysfs.netdev(d.Addr); dev == nil {
 		return false, nil

@@ -42,7 +42,8 @@ type VFSettings struct {
 	Rights types.VFRights `json:"rights,omitzero"`
 }
 
-// settingsFor returns the VF table entry for a configuration, without the MAC address. [Device.settingsFor] adds that.
+// settingsFor returns the VF table entry for a configuration, without the MAC address. [VFDevice.settingsFor] adds
+// that.
 func settingsFor(cfg types.DeviceConfig) VFSettings {
 	tag := cfg.Tag()
 	s := VFSettings{VLAN: tag.VLAN, QoS: tag.Priority, Rights: cfg.Rights()}

@@ -15,7 +15,7 @@ import (
 )
 
 // Kind returns the kind for SR-IOV virtual functions.
-func Kind(managers *netmanager.Host, bindings *vfio.Node) device.Kind {
+func Kind(managers *netmanager.Host, bindings *vfio.NodeState) device.Kind {
 	return device.NewKind(types.DeviceManagerTypeSRIOV,
 		func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *v2alpha1.SRIOVDeviceManagerConfig {
 			if all.SRIOV == nil || !all.SRIOV.Enabled {

@@ -21,7 +21,7 @@ import (
 )
 
 // needsPin reports whether the claim is to pin the address of a VF whose interface has just been read.
-func needsPin(vf *virtFn, d *Device, cfg types.DeviceConfig, found VFSettings) bool {
+func needsPin(vf *virtFn, d *VFDevice, cfg types.DeviceConfig, found VFSettings) bool {
 	return cfg.KeepsMAC && vf.pf.mirrorsMAC() && !isTrusted(cfg, found) && d.ownsFilters(cfg)
 }
 
@@ -32,20 +32,20 @@ func isTrusted(cfg types.DeviceConfig, found VFSettings) bool {
 
 // ownsFilters reports whether a pod's interface decides which frames the VF gets, although the administrator has not
 // chosen that. In switchdev mode, the switch behind the representor decides.
-func (d *Device) ownsFilters(cfg types.DeviceConfig) bool {
+func (d *VFDevice) ownsFilters(cfg types.DeviceConfig) bool {
 	return d.hasLink() && !d.infiniBand && d.representor == "" && cfg.Driver == "" && !cfg.AllocateOnly &&
 		!cfg.AllowsSpoofing() && !ptr.Deref(cfg.Rights().Trust, false)
 }
 
 // onlyPinsMAC reports whether the PF assigns to a prepared VF the address that its interface had anyway, which needs no
 // driver rebind. Release 0.11.0 takes it for any assigned address, and so removes the pin with a rebind.
-func (d *Device) onlyPinsMAC() bool {
+func (d *VFDevice) onlyPinsMAC() bool {
 	o := d.Original
 	return o.AssignedMAC != "" && o.AssignedMAC == o.Link.MAC && !o.Rebound && nicdriver.MirrorsVFAddress(d.pfDriver)
 }
 
 // unpinMAC restores the entry's address after a pin.
-func (m *Manager) unpinMAC(ctx context.Context, vf *virtFn, d *Device) error {
+func (m *Manager) unpinMAC(ctx context.Context, vf *virtFn, d *VFDevice) error {
 	mac, changed, err := m.macBeforeRebind(ctx, vf, d)
 	switch {
 	case err != nil || !changed:
@@ -58,7 +58,7 @@ func (m *Manager) unpinMAC(ctx context.Context, vf *virtFn, d *Device) error {
 
 // Overhears returns how a pod with NET_RAW can get other hosts' frames through the prepared VF, and the fix. It returns
 // "" if the pod cannot, or if its network allows that. It makes no system call.
-func (d *Device) Overhears(cfg types.DeviceConfig) string {
+func (d *VFDevice) Overhears(cfg types.DeviceConfig) string {
 	const open = "with NET_RAW, the pod can receive the frames for other MAC addresses in its VLAN"
 	switch {
 	case d.Original == nil || !d.ownsFilters(cfg):

@@ -26,7 +26,7 @@ func onCardsThatPin(t *testing.T, test func(*testing.T, *model)) {
 	}
 }
 
-func overhears(d device.Device, cfg types.DeviceConfig) string { return d.(*Device).Overhears(cfg) }
+func overhears(d device.Extended, cfg types.DeviceConfig) string { return d.(*VFDevice).Overhears(cfg) }
 
 func TestPinRefusesMACFilters(t *testing.T) {
 	onCardsThatPin(t, func(t *testing.T, m *model) {
@@ -56,7 +56,7 @@ func TestEarlierReleaseRemovesPin(t *testing.T) {
 	onCardsThatPin(t, func(t *testing.T, m *model) {
 		before := m.Node.State(0)
 		d := m.restart(t, m.claim(t, 0, types.DeviceConfig{KeepsMAC: true}), device.Journal)
-		d.(*Device).pfDriver = ""
+		d.(*VFDevice).pfDriver = ""
 		require.NoError(t, m.release(t.Context(), d, types.DeviceConfig{}))
 		require.Equal(t, before, m.Node.State(0))
 	})
@@ -67,7 +67,7 @@ func TestNoPinUnderRunningPod(t *testing.T) {
 		cfg := types.DeviceConfig{KeepsMAC: true}
 		older, pinned := m.claim(t, 0, types.DeviceConfig{}), m.claim(t, 1, cfg)
 		require.NoError(t, m.SetMAC(1, ""))
-		for id, d := range []device.Device{older, pinned} {
+		for id, d := range []device.Extended{older, pinned} {
 			_, err := m.restart(t, d, device.Journal).Setup(t.Context(), cfg)
 			require.NoError(t, err)
 			require.False(t, m.Entry(id).Pinned)

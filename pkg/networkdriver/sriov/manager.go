@@ -75,7 +75,7 @@ type Params struct {
 	pools    func() []poolConfig
 	sysctls  string
 	// bindings is shared with the physical NICs. It may be nil.
-	bindings *vfio.Node
+	bindings *vfio.NodeState
 }
 
 // Manager is the device manager of SR-IOV virtual functions.
@@ -91,7 +91,7 @@ type Manager struct {
 	provisioner  *provisioner
 	pfs          *PFLocks
 	drivers      *Drivers
-	bindings     *vfio.Node
+	bindings     *vfio.NodeState
 	owners       ownership.NICs
 	speeds       *nic.Speeds
 	tables       vfTables

@@ -154,17 +154,17 @@ func (m *model) start(p Params) {
 }
 
 // vf scans, and returns the published VF with the index.
-func (m *model) vf(t *testing.T, id int) *Device {
+func (m *model) vf(t *testing.T, id int) *VFDevice {
 	t.Helper()
 	s, err := m.manager.scan()
 	require.NoError(t, err)
-	i := slices.IndexFunc(s.Devices, func(d types.Device) bool { return d.(*Device).VFID == id })
+	i := slices.IndexFunc(s.Devices, func(d types.Device) bool { return d.(*VFDevice).VFID == id })
 	require.GreaterOrEqual(t, i, 0, "VF %d is not published; skipped: %v", id, s.Skipped)
-	return s.Devices[i].(*Device)
+	return s.Devices[i].(*VFDevice)
 }
 
 // claim prepares and attaches the VF with the index.
-func (m *model) claim(t *testing.T, id int, cfg types.DeviceConfig) device.Device {
+func (m *model) claim(t *testing.T, id int, cfg types.DeviceConfig) device.Extended {
 	t.Helper()
 	d, err := devicetest.From(m.vf(t, id).Setup(t.Context(), cfg))
 	require.NoError(t, err)
@@ -172,30 +172,30 @@ func (m *model) claim(t *testing.T, id int, cfg types.DeviceConfig) device.Devic
 	return d
 }
 
-func (m *model) release(ctx context.Context, d device.Device, cfg types.DeviceConfig) error {
+func (m *model) release(ctx context.Context, d device.Extended, cfg types.DeviceConfig) error {
 	if err := m.Detach(ctx, d); err != nil {
 		return err
 	}
-	return device.Free(ctx, d, cfg, func(d device.Device) error { return m.Detach(ctx, d) })
+	return device.Free(ctx, d, cfg, func(d device.Extended) error { return m.Detach(ctx, d) })
 }
 
 // faults returns the device's health conditions.
-func (m *model) faults(t *testing.T, d device.Device, cfg types.DeviceConfig) []types.Fault {
+func (m *model) faults(t *testing.T, d device.Extended, cfg types.DeviceConfig) []types.Fault {
 	t.Helper()
 	faults, errs := m.manager.Examine(t.Context(), []types.Prepared{{Device: d, Config: cfg}}, true)
 	require.NoError(t, errs[0])
 	return faults[0]
 }
 
-func (m *model) Attach(ctx context.Context, d device.Device, cfg types.DeviceConfig) error {
+func (m *model) Attach(ctx context.Context, d device.Extended, cfg types.DeviceConfig) error {
 	return m.host.Attach(ctx, d, cfg)
 }
 
-func (m *model) Detach(ctx context.Context, d device.Device) error { return m.host.Detach(ctx, d) }
+func (m *model) Detach(ctx context.Context, d device.Extended) error { return m.host.Detach(ctx, d) }
 
 // Send returns why a frame from a prepared device would not reach its peer. Unlike the device check, it also knows that
 // for RDMA and for a userspace driver.
-func (m *model) Send(_ context.Context, from device.Device, cfg types.DeviceConfig, peer device.Device) error {
+func (m *model) Send(_ context.Context, from device.Extended, cfg types.DeviceConfig, peer device.Extended) error {
 	id := from.Info().VF.Index
 	if cfg.RDMA {
 		if err := m.CheckRDMACM(id, m.pod.Path); err != nil {

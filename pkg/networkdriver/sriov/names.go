@@ -8,7 +8,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 )
 
-// filterFacts holds what pool filters compare in addition to the fields of a [Device]. It is read from the kernel and
+// filterFacts holds what pool filters compare in addition to the fields of a [VFDevice]. It is read from the kernel and
 // not stored.
 type filterFacts struct {
 	altNames, pfAltNames []string

@@ -28,7 +28,7 @@ func readConnections() (hostnet.Connections, error) {
 
 // usedByNode returns why a scan must leave the VF to the node, or "". A default route of a policy routing table does
 // not count if a pool selects the VF anyway.
-func (m *Manager) usedByNode(vf *reading, d *Device, view *hostnet.View) string {
+func (m *Manager) usedByNode(vf *reading, d *VFDevice, view *hostnet.View) string {
 	if vf.netdev == nil || m.isLearnedWhileHeld(vf.virtFn, view) {
 		return ""
 	}
@@ -47,7 +47,7 @@ func (m *Manager) usedByNode(vf *reading, d *Device, view *hostnet.View) string 
 }
 
 // refuseNodeInterface repeats the check of the scan, because the node may have started to use the interface since then.
-func (m *Manager) refuseNodeInterface(vf *virtFn, d *Device) error {
+func (m *Manager) refuseNodeInterface(vf *virtFn, d *VFDevice) error {
 	view, err := m.hostNetwork()
 	if err != nil {
 		return fmt.Errorf("read the node's own network: %w", err)
@@ -79,7 +79,7 @@ func (m *Manager) isLearnedWhileHeld(vf *virtFn, view *hostnet.View) bool {
 
 // checkAddressesUnused returns an error if a free VF has a connection or a static address, such as that of the node's
 // storage. A move into a pod would end the one and remove the other. It reads nothing for a VF without an address.
-func (m *Manager) checkAddressesUnused(vf *reading, d *Device, view *hostnet.View) error {
+func (m *Manager) checkAddressesUnused(vf *reading, d *VFDevice, view *hostnet.View) error {
 	if !view.AddressOf(vf.netdev.index).IsValid() {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (m *Manager) checkAddressesUnused(vf *reading, d *Device, view *hostnet.Vie
 
 // admitsStaticAddress reports whether the VF's pool expects addresses on its VFs. A CNI plugin may hand them on to the
 // pod, and the VFs of a routed fabric have them for their policy routes.
-func (m *Manager) admitsStaticAddress(vf *virtFn, d *Device, view *hostnet.View) bool {
+func (m *Manager) admitsStaticAddress(vf *virtFn, d *VFDevice, view *hostnet.View) bool {
 	if m.hider.pools == nil {
 		return false
 	}

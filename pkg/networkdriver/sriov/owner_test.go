@@ -51,7 +51,7 @@ func TestOwnerAfterFailedPrepare(t *testing.T) {
 	node.kernel.setVLAN = refuse
 	found, err := devicetest.From(d.Remember(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
-	for _, dev := range []device.Device{d, found} {
+	for _, dev := range []device.Extended{d, found} {
 		_, err := dev.Setup(t.Context(), withVLAN(5))
 		require.ErrorIs(t, err, unix.EPERM)
 		owner, err := node.owners.Owner(vf0Key)

@@ -17,9 +17,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 )
 
-// Setup implements [device.Device]. It takes ownership of the VF on the node, and sets the requested VLAN or clears
+// Setup implements [device.Extended]. It takes ownership of the VF on the node, and sets the requested VLAN or clears
 // any existing one.
-func (d *Device) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
+func (d *VFDevice) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	if err := d.Validate(cfg); err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (d *Device) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Devic
 	if first {
 		err = d.checkAvailable()
 	}
-	var prepared *Device
+	var prepared *VFDevice
 	if err == nil {
 		prepared, err = d.manager.prepare(ctx, d, cfg, first)
 	}
@@ -44,7 +44,7 @@ func (d *Device) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Devic
 }
 
 // settingsFor returns the VF table entry that the prepared VF needs. now is the VF's current entry.
-func (d *Device) settingsFor(cfg types.DeviceConfig, pf *physFn, now VFSettings) VFSettings {
+func (d *VFDevice) settingsFor(cfg types.DeviceConfig, pf *physFn, now VFSettings) VFSettings {
 	s := settingsFor(cfg)
 	s.MAC = d.adminMAC(cfg, pf, now)
 	return s
@@ -56,7 +56,7 @@ func (d *Device) settingsFor(cfg types.DeviceConfig, pf *physFn, now VFSettings)
 //
 // The node is changed last, first the VF table and then the driver, so that a failure of an earlier step needs no undo.
 // If a driver cannot be bound, Free cleans up. first is false if the VF is already prepared.
-func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig, first bool) (*Device, error) {
+func (m *Manager) prepare(ctx context.Context, d *VFDevice, cfg types.DeviceConfig, first bool) (*VFDevice, error) {
 	prepared, err := m.snapshot(ctx, d, cfg)
 	if err != nil {
 		return nil, err
@@ -205,8 +205,8 @@ func (m *Manager) changeWithoutTable(ctx context.Context, vf *virtFn, want VFSet
 // withRates returns the device with the rates that the PF applied, which it may have rounded. If they differ from the
 // requested rates by more than rounding, withRates undoes all changes and fails.
 func (m *Manager) withRates(
-	ctx context.Context, vf *virtFn, prepared *Device, want VFSettings, undo func(now VFSettings) error,
-) (*Device, error) {
+	ctx context.Context, vf *virtFn, prepared *VFDevice, want VFSettings, undo func(now VFSettings) error,
+) (*VFDevice, error) {
 	d := *prepared
 	d.Rates = nil
 	if want.Rights.MinTxRate == nil && want.Rights.MaxTxRate == nil {
@@ -234,7 +234,7 @@ func (m *Manager) withRates(
 
 // findUsable reads the VF and checks that it can be prepared now. A VF without a driver is usable if the agent is in
 // the middle of changing its driver.
-func (m *Manager) findUsable(d *Device, rebound bool) (*virtFn, error) {
+func (m *Manager) findUsable(d *VFDevice, rebound bool) (*virtFn, error) {
 	vf, err := m.sysfs.virtFnOf(d)
 	if err != nil {
 		return nil, err
@@ -255,7 +255,8 @@ func (m *Manager) findUsable(d *Device, rebound bool) (*virtFn, error) {
 // address; its name and other state are restored from the old VF at this PCI address. If the interface is already in a
 // pod, the caller takes the address from the VF table instead, so that an unreadable interface does not keep the VF out
 // of its VLAN.
-func (m *Manager) adoptRecreated(ctx context.Context, vf *virtFn, d *Device) (prepared *Device, recreated bool, err error) {
+func (m *Manager) adoptRecreated(ctx context.Context, vf *virtFn, d *VFDevice,
+) (prepared *VFDevice, recreated bool, err error) {
 	now, err := m.sysfs.incarnation(vf.addr)
 	if err != nil || !d.predates(now) {
 		return d, false, err
@@ -289,12 +290,12 @@ func (m *Manager) adoptRecreated(ctx context.Context, vf *virtFn, d *Device) (pr
 }
 
 // predates reports whether the device was prepared for an earlier incarnation of the VF than the current one.
-func (d *Device) predates(now string) bool {
+func (d *VFDevice) predates(now string) bool {
 	return d.Original.Incarnation != "" && now != d.Original.Incarnation
 }
 
 // wasRecreated reports whether the VF is known to have been recreated since the device was prepared.
-func (d *Device) wasRecreated() bool {
+func (d *VFDevice) wasRecreated() bool {
 	now, err := d.manager.sysfs.incarnation(d.Addr)
 	return err == nil && d.predates(now)
 }

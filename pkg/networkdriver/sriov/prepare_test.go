@@ -33,7 +33,7 @@ const vf0 = "0000-03-10-0"
 func withVLAN(id int) types.DeviceConfig { return types.DeviceConfig{Vlan: &id} }
 
 // discovered returns the node's manager, the first VF as discovery sees it, and the index of its PF.
-func discovered(t *testing.T, node *tree, p Params) (*Manager, *Device, int) {
+func discovered(t *testing.T, node *tree, p Params) (*Manager, *VFDevice, int) {
 	t.Helper()
 	m := node.manager(p)
 	devices, skipped := node.scan(m)
@@ -110,7 +110,7 @@ func TestSnapshotBeforePrepare(t *testing.T) {
 	require.NoError(t, err)
 	again, err := devicetest.From(left.Setup(t.Context(), withVLAN(1001)))
 	require.NoError(t, err)
-	require.Equal(t, 7, again.(*Device).Original.VF.VLAN, "not the claim's")
+	require.Equal(t, 7, again.(*VFDevice).Original.VF.VLAN, "not the claim's")
 	require.NoError(t, release(t.Context(), left, withVLAN(1001)))
 	require.Equal(t, 7, node.kernel.vfs[pf][0].VLAN)
 	same, err := devicetest.From(left.Remember(t.Context(), withVLAN(1)))
@@ -327,7 +327,7 @@ func TestConcurrentPrepare(t *testing.T) {
 		node.kernelVF("0000:04:00.0", 0, "0000:04:10.0", "ens2f0v0")
 		// The devices come from successive managers, as after a restart and a new configuration.
 		pfs := &PFLocks{}
-		var devices [2]map[string]*Device
+		var devices [2]map[string]*VFDevice
 		for i := range devices {
 			devices[i], _ = node.scan(node.manager(Params{PFs: pfs}))
 			require.Len(t, devices[i], 8)

@@ -12,7 +12,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 )
 
-// hidesProtocol reads the entry of a VF that has just got the wanted VLAN, and returns [Device.HiddenVLANProtocol].
+// hidesProtocol reads the entry of a VF that has just got the wanted VLAN, and returns [VFDevice.HiddenVLANProtocol].
 func (m *Manager) hidesProtocol(ctx context.Context, vf *virtFn, want VFSettings) (bool, error) {
 	if want.VLANProto == 0 {
 		return false, nil
@@ -24,7 +24,7 @@ func (m *Manager) hidesProtocol(ctx context.Context, vf *virtFn, want VFSettings
 
 // hasHiddenProtocol reports whether the PF's VF table may show 802.1Q although the VF has its claim's 802.1ad. A journal
 // entry of release 0.13.0 does not say so. A repair on such a PF would clear the VLAN of a running pod for a moment.
-func (d *Device) hasHiddenProtocol(pf *physFn) bool {
+func (d *VFDevice) hasHiddenProtocol(pf *physFn) bool {
 	return d.HiddenVLANProtocol || nicdriver.IgnoresSameVFTag(pf.driver)
 }
 

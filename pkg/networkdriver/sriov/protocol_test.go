@@ -24,7 +24,7 @@ func TestHiddenVLANProtocol(t *testing.T) {
 		onCard(t, card, func(t *testing.T, m *model) {
 			require.NoError(t, m.SetVLAN(0, hostVLAN, 0, false))
 			before := m.Node.State(0)
-			claimed := m.claim(t, 0, cfg).(*Device)
+			claimed := m.claim(t, 0, cfg).(*VFDevice)
 			require.True(t, claimed.HiddenVLANProtocol)
 			claimed.HiddenVLANProtocol = false // Release 0.13.0 has not stored it.
 			d := m.restart(t, claimed, device.Journal)

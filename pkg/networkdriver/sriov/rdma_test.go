@@ -65,7 +65,7 @@ func TestRDMA(t *testing.T) {
 	require.NotContains(t, string(data), "mlx5")
 	restored, err := devicetest.From(m.Decode(data, device.ClaimStatus))
 	require.NoError(t, err)
-	require.Equal(t, rdma.Device{Name: "mlx5_5"}, restored.Info().RDMADevice())
+	require.Equal(t, rdma.IBDevice{Name: "mlx5_5"}, restored.Info().RDMADevice())
 	devices, _ := node.scan(m)
 	require.Equal(t, "mlx5_3", *device.From(devices[vf0].Merge(dev)).Info().Attributes()["rdmaDevice"].StringValue, "it is published as it was allocated")
 }
@@ -106,9 +106,9 @@ func TestSoftRDMA(t *testing.T) {
 	restored, err := devicetest.From(m.Decode(note, device.ClaimStatus))
 	require.NoError(t, err)
 	require.Zero(t, restored.Info().RDMADevice())
-	restored, err = devicetest.From(restored.(*Device).withJournalData(note))
+	restored, err = devicetest.From(restored.(*VFDevice).withJournalData(note))
 	require.NoError(t, err)
-	require.Equal(t, rdma.Device{Name: "rxe0", Soft: true}, restored.Info().RDMADevice())
-	_, err = restored.(*Device).withJournalData([]byte(`{"softRDMA":"../x"}`))
+	require.Equal(t, rdma.IBDevice{Name: "rxe0", Soft: true}, restored.Info().RDMADevice())
+	_, err = restored.(*VFDevice).withJournalData([]byte(`{"softRDMA":"../x"}`))
 	require.ErrorContains(t, err, `decode VF: softRDMA: "../x" is not the name of an RDMA device`)
 }

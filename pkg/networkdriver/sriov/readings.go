@@ -32,7 +32,7 @@ type reading struct {
 	err error
 	*virtFn
 	// scanned is the VF as an unprepared device, without the facts that depend on the node's network.
-	scanned func() *Device
+	scanned func() *VFDevice
 	// missingGUID is [sysfs.missingGUID], and checkNotCiliums is [Manager.checkNotCiliums].
 	missingGUID     func() string
 	checkNotCiliums func() error
@@ -89,7 +89,7 @@ func (m *Manager) readAgain(all *readings, addrs []string) bool {
 func (m *Manager) readingOf(vf *virtFn, connections connectionReader) *reading {
 	return &reading{
 		virtFn:          vf,
-		scanned:         sync.OnceValue(func() *Device { return m.device(vf) }),
+		scanned:         sync.OnceValue(func() *VFDevice { return m.device(vf) }),
 		missingGUID:     sync.OnceValue(func() string { return m.sysfs.missingGUID(vf) }),
 		checkNotCiliums: sync.OnceValue(func() error { return m.checkNotCiliums(vf.netdev) }),
 		networkManager:  sync.OnceValue(func() netmanager.Manager { return m.hider.managerOf(vf.netdev) }),

@@ -14,7 +14,7 @@ import (
 
 // beforeRebind returns the device with the interface's current addresses. A CNI plugin may have restored them, and the
 // next pod must get them too.
-func (d *Device) beforeRebind(ctx context.Context) (*Device, error) {
+func (d *VFDevice) beforeRebind(ctx context.Context) (*VFDevice, error) {
 	next := *d
 	original := *d.Original
 	l, err := d.manager.hostLink(ctx, d.Addr)
@@ -28,8 +28,8 @@ func (d *Device) beforeRebind(ctx context.Context) (*Device, error) {
 	return &next, nil
 }
 
-// Rebind implements [device.Device]. The VF stays in its VLAN for as long as its old interface exists.
-func (d *Device) Rebind(ctx context.Context, opts device.RebindOptions) (err error) {
+// Rebind implements [device.Extended]. The VF stays in its VLAN for as long as its old interface exists.
+func (d *VFDevice) Rebind(ctx context.Context, opts device.RebindOptions) (err error) {
 	if opts.Checkpoint != nil {
 		d, err = d.beforeRebind(ctx)
 		if err != nil {
@@ -45,7 +45,7 @@ func (d *Device) Rebind(ctx context.Context, opts device.RebindOptions) (err err
 	return nil
 }
 
-func (m *Manager) rebind(ctx context.Context, d *Device, opts device.RebindOptions) error {
+func (m *Manager) rebind(ctx context.Context, d *VFDevice, opts device.RebindOptions) error {
 	if !opts.Resume {
 		if err := m.checkCanRebind(d); err != nil {
 			return err
@@ -65,7 +65,7 @@ func (m *Manager) rebind(ctx context.Context, d *Device, opts device.RebindOptio
 }
 
 // checkCanRebind returns why the VF's driver must not be rebound now.
-func (m *Manager) checkCanRebind(d *Device) error {
+func (m *Manager) checkCanRebind(d *VFDevice) error {
 	vf, err := m.sysfs.virtFnOf(d)
 	if err != nil {
 		return err

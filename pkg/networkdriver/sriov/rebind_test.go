@@ -166,7 +166,7 @@ func TestRebindKeepsAddresses(t *testing.T) {
 	own := nic.Addressing{Addresses: []nic.Address{{Local: netip.MustParseAddr("10.1.2.5"), PrefixLen: 31, Valid: nic.Forever, Preferred: nic.Forever}}}
 	node.kernel.addressing = map[int]nic.Addressing{node.indexOf(vfAddr): own}
 	var note []byte
-	require.NoError(t, dev.Rebind(t.Context(), device.RebindOptions{Checkpoint: func(next device.Device) (err error) {
+	require.NoError(t, dev.Rebind(t.Context(), device.RebindOptions{Checkpoint: func(next device.Extended) (err error) {
 		note, err = next.Encode(device.Journal)
 		return err
 	}}))

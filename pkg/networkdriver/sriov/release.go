@@ -17,12 +17,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// Free implements [device.Device]. The caller guarantees that the VF still belongs to the claim.
-func (d *Device) Free(ctx context.Context, cfg types.DeviceConfig) error {
+// Free implements [device.Extended]. The caller guarantees that the VF still belongs to the claim.
+func (d *VFDevice) Free(ctx context.Context, cfg types.DeviceConfig) error {
 	return d.freeWith(ctx, cfg, nil)
 }
 
-func (d *Device) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLink device.RestoreLink) error {
+func (d *VFDevice) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLink device.RestoreLink) error {
 	restored, err := d.restoreDriver(ctx, &cfg)
 	// An earlier attempt may have bound the driver, and then failed.
 	isNewLink := restored != d || d.hasLink() && d.manager.drivers.originals.Of(d.Addr) != nil
@@ -38,7 +38,7 @@ func (d *Device) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLi
 
 // restoreState restores the interface's settings and the VF table entry, and gives up ownership of the VF. The original
 // driver must already be bound.
-func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error {
+func (d *VFDevice) restoreState(ctx context.Context, cfg types.DeviceConfig) error {
 	if d.Original == nil {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (m *Manager) setUp(ctx context.Context, addr string) error {
 }
 
 // restoreInterface restores the given ethtool settings and the addresses of the VF's interface on the host.
-func (m *Manager) restoreInterface(ctx context.Context, d *Device, settings nic.Settings) error {
+func (m *Manager) restoreInterface(ctx context.Context, d *VFDevice, settings nic.Settings) error {
 	if d.Original.Settings == nil && len(d.Original.Addresses.Addresses) == 0 {
 		if d.Original.Link.Name != "" {
 			m.log.Warn("A VF keeps the ethtool settings of a pod because its original settings are unknown; rebind the VF's driver to reset them",
@@ -129,7 +129,7 @@ func (m *Manager) restoreInterface(ctx context.Context, d *Device, settings nic.
 }
 
 // ownLink returns a prepared VF's interface, or nil if that is not on the host or the VF was recreated.
-func (m *Manager) ownLink(ctx context.Context, d *Device) (*link, error) {
+func (m *Manager) ownLink(ctx context.Context, d *VFDevice) (*link, error) {
 	dev, err := m.sysfs.netdev(d.Addr)
 	switch {
 	case errors.Is(err, errGone), err == nil && dev == nil:
@@ -146,7 +146,7 @@ func (m *Manager) ownLink(ctx context.Context, d *Device) (*link, error) {
 
 // restorePFSettings restores the VF's entry in the VF table. A VF that is gone has no entry left, but a VF whose PF is
 // only unreachable still has one. The original VLAN is restored even if someone else changed the VLAN during the claim.
-func (m *Manager) restorePFSettings(ctx context.Context, d *Device, cfg types.DeviceConfig) error {
+func (m *Manager) restorePFSettings(ctx context.Context, d *VFDevice, cfg types.DeviceConfig) error {
 	log := m.log.With("device", d.name())
 	vf, err := m.sysfs.virtFnOf(d)
 	switch {
@@ -191,7 +191,7 @@ func (m *Manager) restorePFSettings(ctx context.Context, d *Device, cfg types.De
 
 // releaseWithoutPF handles a PF that has no interface on the host. If the PF has no kernel driver, its VF table is
 // gone. Otherwise, someone has moved the interface, and the VF is still in the claim's VLAN.
-func (m *Manager) releaseWithoutPF(vf *virtFn, d *Device, cfg types.DeviceConfig) error {
+func (m *Manager) releaseWithoutPF(vf *virtFn, d *VFDevice, cfg types.DeviceConfig) error {
 	was := d.Original.before(cfg)
 	if vf.pf.driver == "" || nic.IsUserspaceDriver(vf.pf.driver) || len(differences(settingsFor(cfg), was)) == 0 {
 		m.log.Warn("The VF's PF no longer exists, so there is nothing to restore", "device", d.name(), "pf", d.PFName)

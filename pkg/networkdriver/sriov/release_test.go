@@ -129,19 +129,23 @@ func TestReleasePutsSettingsBack(t *testing.T) {
 	const addr = "0000:03:10.0"
 	ofPod := nic.Settings{"ring sizes": {64, 0, 0, 64}}
 	for name, tc := range map[string]struct {
-		change func(*tree, *Device) *Device
+		change func(*tree, *VFDevice) *VFDevice
 		back   bool
 		log    string
 	}{
-		"by the pod": {func(_ *tree, d *Device) *Device { return d }, true, ""},
-		"VF recreated": {func(n *tree, d *Device) *Device {
+		"by the pod": {func(_ *tree, d *VFDevice) *VFDevice { return d }, true, ""},
+		"VF recreated": {func(n *tree, d *VFDevice) *VFDevice {
 			l, _ := n.kernel.Link(n.indexOf(addr))
 			n.remake(addr, l.Name)
 			n.showNetdev(l)
 			return d
 		}, false, ""},
-		"parked": {func(n *tree, d *Device) *Device { n.hideNetdev(addr, "ens1f0v0"); n.bind(addr, "pci-stub"); return d }, false, ""},
-		"not known": {func(_ *tree, d *Device) *Device {
+		"parked": {func(n *tree, d *VFDevice) *VFDevice {
+			n.hideNetdev(addr, "ens1f0v0")
+			n.bind(addr, "pci-stub")
+			return d
+		}, false, ""},
+		"not known": {func(_ *tree, d *VFDevice) *VFDevice {
 			before := *d
 			original := *d.Original
 			before.Original = &original
@@ -159,7 +163,7 @@ func TestReleasePutsSettingsBack(t *testing.T) {
 			dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 			require.NoError(t, err)
 			node.kernel.settings[index] = ofPod
-			require.NoError(t, tc.change(node, dev.(*Device)).Free(t.Context(), withVLAN(5)))
+			require.NoError(t, tc.change(node, dev.(*VFDevice)).Free(t.Context(), withVLAN(5)))
 			if tc.back {
 				require.Equal(t, before, node.kernel.settings[index])
 			} else {
@@ -201,7 +205,7 @@ func TestSettingsOfVFRecreated(t *testing.T) {
 	node.kernel.settings[index] = recreated
 	again, err := devicetest.From(dev.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
-	require.Equal(t, recreated, again.(*Device).Original.Settings)
+	require.Equal(t, recreated, again.(*VFDevice).Original.Settings)
 }
 
 func TestReleaseRestoresPFsAddress(t *testing.T) {

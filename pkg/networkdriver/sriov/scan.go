@@ -164,13 +164,13 @@ func (v *virtFn) linkMissing() bool {
 }
 
 // device returns the VF as an unprepared device.
-func (m *Manager) device(v *virtFn) *Device {
+func (m *Manager) device(v *virtFn) *VFDevice {
 	return m.deviceWith(v, m.sysfs.topologyOf(v), m.speeds.Observe(v.pf.addr, v.pf.speed()))
 }
 
 // deviceWith is [Manager.device] for a caller that already knows the facts that are slow to read.
-func (m *Manager) deviceWith(v *virtFn, topology topology, linkSpeed int) *Device {
-	d := &Device{
+func (m *Manager) deviceWith(v *virtFn, topology topology, linkSpeed int) *VFDevice {
+	d := &VFDevice{
 		Addr:     v.addr,
 		PFName:   v.pf.ifName,
 		VFID:     v.id,

@@ -69,7 +69,7 @@ func TestScanAttributes(t *testing.T) {
 }
 
 func TestLongAttributeIsDropped(t *testing.T) {
-	d := &Device{Addr: "0000:03:10.0", Driver: strings.Repeat("d", 64)}
+	d := &VFDevice{Addr: "0000:03:10.0", Driver: strings.Repeat("d", 64)}
 	require.Contains(t, d.Info().Attributes(), resourceapi.QualifiedName("driver"))
 	d.Driver += "d"
 	require.NotContains(t, d.Info().Attributes(), resourceapi.QualifiedName("driver"))
@@ -144,7 +144,7 @@ func TestPolicyRoutedVF(t *testing.T) {
 	require.Empty(t, skipped)
 	prepared, err := devicetest.From(devices["0000-03-11-4"].Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
-	require.True(t, prepared.(*Device).PolicyRouted)
+	require.True(t, prepared.(*VFDevice).PolicyRouted)
 	node.kernel.policyRoutes = false
 	_, err = devices["0000-03-11-4"].Setup(t.Context(), types.DeviceConfig{})
 	require.ErrorContains(t, err, "it carries a default route")
@@ -208,10 +208,10 @@ func TestScanErrors(t *testing.T) {
 }
 
 func TestMatch(t *testing.T) {
-	d := &Device{
+	d := &VFDevice{
 		Addr: "0000:03:10.0", KernelIfaceName: "ens1f0v0", PFName: "ens1f0", Vendor: "0x8086", DeviceID: "0x10ca", Driver: "igbvf",
 	}
-	dpdk := &Device{Addr: "0000:03:10.2", PFName: "ens1f0", Vendor: "0x8086", DeviceID: "0x10ca", Driver: "vfio-pci"}
+	dpdk := &VFDevice{Addr: "0000:03:10.2", PFName: "ens1f0", Vendor: "0x8086", DeviceID: "0x10ca", Driver: "vfio-pci"}
 	for i, tc := range []struct {
 		filter     *v2alpha1.CiliumNetworkDriverDeviceFilter
 		want, dpdk bool
@@ -242,8 +242,8 @@ func TestMatch(t *testing.T) {
 
 func TestValidate(t *testing.T) {
 	vlan := func(id int) *int { return &id }
-	kernelVF := &Device{Addr: "0000:03:10.0", Driver: "igbvf"}
-	dpdk := &Device{Addr: "0000:03:10.0", Driver: "vfio-pci"}
+	kernelVF := &VFDevice{Addr: "0000:03:10.0", Driver: "igbvf"}
+	dpdk := &VFDevice{Addr: "0000:03:10.0", Driver: "vfio-pci"}
 	require.NoError(t, kernelVF.Validate(types.DeviceConfig{}))
 	require.NoError(t, kernelVF.Validate(types.DeviceConfig{PodIfName: "net1", Vlan: vlan(4094)}))
 	require.NoError(t, dpdk.Validate(types.DeviceConfig{Vlan: vlan(0)}))

@@ -116,7 +116,7 @@ func sameRates(now, want VFSettings) bool {
 const rateStep = 50
 
 // expected returns the entry that the VF table shows after want is applied, including rounded rates.
-func (d *Device) expected(want VFSettings) VFSettings {
+func (d *VFDevice) expected(want VFSettings) VFSettings {
 	if d.Rates != nil {
 		want.Rights.MinTxRate = roundedRate(d.Rates.MinTx, want.Rights.MinTxRate)
 		want.Rights.MaxTxRate = roundedRate(d.Rates.MaxTx, want.Rights.MaxTxRate)

@@ -80,7 +80,7 @@ func TestRatesInSteps(t *testing.T) {
 	node.kernel.vfs[pf][0] = VFSettings{Rights: types.VFRights{MinTxRate: ptr.To(0), MaxTxRate: &changed}}
 	require.EqualError(t, m.Check(t.Context(), []types.Prepared{{Device: restored, Config: cfg}})[0],
 		"the PF has it with minTxRate 0 Mbit/s and maxTxRate 90 Mbit/s instead of minTxRate as it is and maxTxRate 100 Mbit/s")
-	forged := *restored.(*Device)
+	forged := *restored.(*VFDevice)
 	for _, rate := range []int{0, 4000} {
 		forged.Rates = &Rates{MaxTx: rate}
 		changed = rate
@@ -134,7 +134,7 @@ func TestRightsThatAPluginLeaves(t *testing.T) {
 	require.NoError(t, release(t.Context(), recorded, cfg))
 	require.Equal(t, VFSettings{VLAN: 9, Rights: left.Rights}, node.kernel.vfs[pf][0])
 	node.kernel.vfs[pf][0] = left
-	updated, err := recorded.(*Device).withJournalData(note)
+	updated, err := recorded.(*VFDevice).withJournalData(note)
 	require.NoError(t, err)
 	require.NoError(t, release(t.Context(), device.From(updated), cfg))
 	require.Equal(t, found, node.kernel.vfs[pf][0])
@@ -149,7 +149,7 @@ func TestForgedRights(t *testing.T) {
 		node.kernel.vfs[pf][0] = VFSettings{Rights: asFound()}
 		prepared, err := devicetest.From(d.Setup(t.Context(), cfg))
 		require.NoError(t, err)
-		forged := *prepared.(*Device)
+		forged := *prepared.(*VFDevice)
 		original := *forged.Original
 		original.VF.Rights.Trust = ptr.To(true)
 		original.VF.Rights.SpoofCheck = ptr.To(false)

@@ -15,8 +15,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 )
 
-// Remember implements [device.Device].
-func (d *Device) Remember(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
+// Remember implements [device.Extended].
+func (d *VFDevice) Remember(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	err := d.manager.owners.CheckFree(d.ownerKey())
 	if err == nil && d.Original == nil {
 		err = d.checkAvailable()
@@ -33,7 +33,7 @@ func (d *Device) Remember(ctx context.Context, cfg types.DeviceConfig) (types.De
 
 // snapshot returns the device with the state of its interface and its VF table entry. It changes nothing but an
 // ambiguous RDMA name, and keeps an existing snapshot.
-func (m *Manager) snapshot(ctx context.Context, d *Device, cfg types.DeviceConfig) (*Device, error) {
+func (m *Manager) snapshot(ctx context.Context, d *VFDevice, cfg types.DeviceConfig) (*VFDevice, error) {
 	if d.Original != nil {
 		return d, nil
 	}
@@ -135,7 +135,7 @@ func (m *Manager) checkMTU(vf *virtFn, mtu int) error {
 }
 
 // snapshotLink returns the VF as a prepared device, with the state of its interface.
-func (m *Manager) snapshotLink(ctx context.Context, vf *virtFn, scanned *Device) (*Device, error) {
+func (m *Manager) snapshotLink(ctx context.Context, vf *virtFn, scanned *VFDevice) (*VFDevice, error) {
 	incarnation, err := m.sysfs.incarnation(vf.addr)
 	if err != nil {
 		return nil, err

@@ -94,7 +94,7 @@ func (l *lab) testProvisioned(t *testing.T) {
 	require.Equal(t, l.pfAddr, pf.parent)
 
 	// The first scan does not wait for VFs to be created.
-	l.waitFor(t, "the problem", func(map[string]*Device, map[string]string) bool {
+	l.waitFor(t, "the problem", func(map[string]*VFDevice, map[string]string) bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		problems := l.last.Problems
@@ -185,7 +185,7 @@ func (l *lab) testConcurrentVLANs(t *testing.T) {
 	for round := range 10 {
 		var all sync.WaitGroup
 		errs := make(chan error, labVFs)
-		prepared := make([]device.Device, labVFs)
+		prepared := make([]device.Extended, labVFs)
 		for vf := range labVFs {
 			d := l.device(t, vf)
 			all.Go(func() {
@@ -226,7 +226,8 @@ func (l *lab) testNodesOwnNetwork(t *testing.T) {
 	_, err = d.Setup(t.Context(), withVLAN(5))
 	require.ErrorContains(t, err, "has the upper device brlab")
 	require.Zero(t, l.settings(t, 2).Vlan)
-	l.waitFor(t, "the VF to be withdrawn", func(_ map[string]*Device, skipped map[string]string) bool { return skipped[d.Info().Name] != "" })
+	l.waitFor(t, "the VF to be withdrawn",
+		func(_ map[string]*VFDevice, skipped map[string]string) bool { return skipped[d.Info().Name] != "" })
 	remove()
 	l.device(t, 2)
 }
@@ -326,7 +327,7 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 func (l *lab) testUnbound(t *testing.T) {
 	d := l.device(t, 3)
 	l.bindVF(t, d.Addr, "")
-	l.waitFor(t, "the VF to be withdrawn", func(devices map[string]*Device, skipped map[string]string) bool {
+	l.waitFor(t, "the VF to be withdrawn", func(devices map[string]*VFDevice, skipped map[string]string) bool {
 		return devices[d.Info().Name] == nil && skipped[d.Info().Name] == "no driver is bound to it"
 	})
 	_, err := d.Setup(t.Context(), withVLAN(5))
@@ -347,7 +348,7 @@ func (l *lab) testVFIO(t *testing.T) {
 		l.bindVF(t, d.Addr, d.Driver)
 		l.device(t, 3)
 	}()
-	devices := l.waitFor(t, "the VF with vfio-pci", func(devices map[string]*Device, _ map[string]string) bool {
+	devices := l.waitFor(t, "the VF with vfio-pci", func(devices map[string]*VFDevice, _ map[string]string) bool {
 		return devices[d.Info().Name] != nil && devices[d.Info().Name].Driver == "vfio-pci"
 	})
 	vf := devices[d.Info().Name]
@@ -434,7 +435,8 @@ func (l *lab) testIncarnation(t *testing.T) {
 	numVFs := filepath.Join("/sys/class/net", l.pfName, "device/sriov_numvfs")
 	require.NoError(t, nicsysfs.SetAttribute(numVFs, "0"))
 	require.Error(t, check())
-	l.waitFor(t, "the VFs to be withdrawn", func(devices map[string]*Device, _ map[string]string) bool { return len(devices) == 0 })
+	l.waitFor(t, "the VFs to be withdrawn",
+		func(devices map[string]*VFDevice, _ map[string]string) bool { return len(devices) == 0 })
 	require.NoError(t, nicsysfs.SetAttribute(numVFs, strconv.Itoa(labVFs)))
 	d = l.device(t, 3)
 	require.ErrorContains(t, check(), "the PF has it with VLAN 0 instead of VLAN 5")

@@ -42,7 +42,7 @@ func TestSharingIsKnownAhead(t *testing.T) {
 				node := newNode(t)
 				k := node.kernel
 				k.events = make(chan error)
-				d := run(t, node.manager(Params{})).published()[0].Devices[0].(*Device)
+				d := run(t, node.manager(Params{})).published()[0].Devices[0].(*VFDevice)
 				require.Equal(t, 3, node.indexOf(d.Addr))
 				after(3 * rescan.PollInterval)
 				_, err := d.Remember(t.Context(), types.DeviceConfig{})
@@ -75,7 +75,7 @@ func TestSharingInNamespaceNamedLater(t *testing.T) {
 				k.named = []netnamespace.ID{old}
 				k.sharer = late
 				k.shared = map[int]string{3: upper}
-				d := run(t, node.manager(Params{})).published()[0].Devices[0].(*Device)
+				d := run(t, node.manager(Params{})).published()[0].Devices[0].(*VFDevice)
 				after(rescan.PollInterval / 2)
 
 				k.with(func() { k.named = append(k.named, harmless) })
@@ -101,7 +101,7 @@ func TestFailedSearchIsRepeatedSeldom(t *testing.T) {
 		node := newNode(t)
 		k := node.kernel
 		k.searchEnds = func() error { return errors.New("interrupted") }
-		d := run(t, node.manager(Params{})).published()[0].Devices[0].(*Device)
+		d := run(t, node.manager(Params{})).published()[0].Devices[0].(*VFDevice)
 		after(3 * rescan.PollInterval)
 		k.with(func() { require.Equal(t, 1, k.searches) })
 

@@ -73,7 +73,7 @@ func (s sysfs) virtFn(addr string, pfs map[string]*physFn) (*virtFn, error) {
 }
 
 // virtFnOf reads the current state of a device's virtual function.
-func (s sysfs) virtFnOf(d *Device) (*virtFn, error) {
+func (s sysfs) virtFnOf(d *VFDevice) (*virtFn, error) {
 	return s.virtFnLikely(d.Addr, d.VFID, map[string]*physFn{})
 }
 

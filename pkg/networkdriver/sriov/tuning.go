@@ -13,7 +13,7 @@ import (
 
 // restoreTuning is the last change of a release: the VF's resets are then over, and its interface is up or down as it
 // was when the tuning was recorded. It reports what the card does not take back, and fails only if it cannot ask.
-func (m *Manager) restoreTuning(ctx context.Context, d *Device, want nic.Settings) error {
+func (m *Manager) restoreTuning(ctx context.Context, d *VFDevice, want nic.Settings) error {
 	if len(want) == 0 {
 		return nil
 	}
@@ -31,7 +31,7 @@ func (m *Manager) restoreTuning(ctx context.Context, d *Device, want nic.Setting
 }
 
 // readSettings implements [tuning.Leftover.Read].
-func (d *Device) readSettings() (nic.Settings, error) {
+func (d *VFDevice) readSettings() (nic.Settings, error) {
 	vf, err := d.manager.sysfs.virtFnOf(d)
 	switch {
 	case errors.Is(err, errGone), errors.Is(err, errNotVF), d.wasRecreated():

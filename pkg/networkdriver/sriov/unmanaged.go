@@ -49,11 +49,11 @@ type hider struct {
 // seenVF is a VF that a scan has found, whether it is published or not.
 type seenVF struct {
 	*reading
-	device *Device
+	device *VFDevice
 }
 
 // poolOf returns the pool that gets a VF and attaches it, or zero.
-func (h *hider) poolOf(d *Device) poolConfig {
+func (h *hider) poolOf(d *VFDevice) poolConfig {
 	first := device.PoolOf(d.Info(), h.pools())
 	if first.Mode == v2alpha1.ModeAllocateOnly { // A CNI plugin may take over what the manager configures.
 		return poolConfig{}
@@ -256,7 +256,7 @@ func (h *hider) futureVFs(view *hostnet.View) (addresses []string) {
 		facts := &filterFacts{pf: h.sysfs.identify(t.addr), pfAltNames: view.AltNames(t.index)}
 		deviceID, _ := nicsysfs.Attribute(h.sysfs.path(t.addr, "sriov_vf_device"))
 		for id, addr := range h.sysfs.vfAddresses(t.addr, t.want.vfCount) {
-			d := &Device{
+			d := &VFDevice{
 				Addr: addr, PFName: t.name, VFID: id, Vendor: facts.pf.Vendor, DeviceID: fmt.Sprintf("0x%04s", deviceID),
 				facts: facts,
 			}

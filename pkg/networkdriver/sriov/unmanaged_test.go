@@ -180,7 +180,7 @@ func TestVFThatAManagerHas(t *testing.T) {
 	})
 }
 
-func (n *managedNode) prepare(cfg types.DeviceConfig) device.Device {
+func (n *managedNode) prepare(cfg types.DeviceConfig) device.Extended {
 	devices, _ := n.scan(n.m)
 	dev, err := devicetest.From(devices[vf0].Setup(n.tb.Context(), cfg))
 	require.NoError(n.tb, err)
@@ -223,9 +223,9 @@ func TestReleaseRemovesWhatTheHostHasLearned(t *testing.T) {
 	require.NoError(t, err)
 	n.write("ipv6/conf/vf0/accept_ra", "1")
 	n.lease(vf)
-	dev.(*Device).Original.Addresses = n.kernel.addressing[vf] // as after a rebind
+	dev.(*VFDevice).Original.Addresses = n.kernel.addressing[vf] // as after a rebind
 	n.kernel.settings[vf] = nic.Settings{}
-	dev.(*Device).Original.Settings = nic.Settings{}
+	dev.(*VFDevice).Original.Settings = nic.Settings{}
 	require.NoError(t, dev.Free(t.Context(), cfg))
 	require.Equal(t, []string{"vf 0 vlan 0 qos 0 proto 0", "replug vf0"}, n.kernel.changes)
 	require.Empty(t, n.kernel.addressing[vf].Addresses)
@@ -240,7 +240,7 @@ func TestReleaseRemovesALeaseThatArrivesMeanwhile(t *testing.T) {
 	n.write("ipv6/conf/vf0/accept_ra", "0")
 	dev := n.prepare(cfg)
 	n.kernel.settings[vf] = nic.Settings{}
-	dev.(*Device).Original.Settings = nic.Settings{}
+	dev.(*VFDevice).Original.Settings = nic.Settings{}
 	n.kernel.setVLAN = func(int, int, VFSettings) error {
 		n.lease(vf)
 		n.write("ipv6/conf/vf0/accept_ra", "1") // as after the replug

@@ -41,7 +41,7 @@ func NewFollowerOn(dial func(*netnamespace.Namespace) (Socket, error)) *Follower
 
 // Leave must be called before the device's interface leaves the given namespace. It removes a Soft-RoCE device, which
 // the kernel would otherwise remove at an unpredictable time after the move.
-func (f *Follower) Leave(d Device, host *netnamespace.Namespace) error {
+func (f *Follower) Leave(d IBDevice, host *netnamespace.Namespace) error {
 	if !d.Soft {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (f *Follower) Leave(d Device, host *netnamespace.Namespace) error {
 // For a NIC's device, call Enter before the interface moves, because the move recreates an IPoIB interface. For
 // Soft-RoCE, call it after the interface has moved under the name ifName. The kernel creates a Soft-RoCE device in the
 // initial namespace, so in exclusive mode it must then move like any other.
-func (f *Follower) Enter(d Device, host, pod *netnamespace.Namespace, ifName string) error {
+func (f *Follower) Enter(d IBDevice, host, pod *netnamespace.Namespace, ifName string) error {
 	return f.in(pod, func(inPod Socket) error {
 		if found, err := inPod.Find(d.Name); found != nil || err != nil {
 			return err // in shared mode, every namespace sees the device
@@ -88,7 +88,7 @@ func (f *Follower) Enter(d Device, host, pod *netnamespace.Namespace, ifName str
 // Return makes the device available on the host, after its interface has returned there under the name ifName. pod is
 // the pod's network namespace, or nil if its path is gone. Return is idempotent. It is not an error if the device no
 // longer exists, as after the NIC's RDMA driver was unloaded.
-func (f *Follower) Return(d Device, host, pod *netnamespace.Namespace, ifName string) error {
+func (f *Follower) Return(d IBDevice, host, pod *netnamespace.Namespace, ifName string) error {
 	return f.in(host, func(onHost Socket) error {
 		found, err := onHost.Find(d.Name)
 		switch {
@@ -137,7 +137,8 @@ func (f *Follower) replaceNamesake(onHost Socket, found *netlink.RdmaLink, host,
 }
 
 // takeFrom moves the device to the host if it is in the namespace.
-func (f *Follower) takeFrom(ns *netnamespace.Namespace, d Device, host *netnamespace.Namespace) (found bool, err error) {
+func (f *Follower) takeFrom(ns *netnamespace.Namespace, d IBDevice, host *netnamespace.Namespace,
+) (found bool, err error) {
 	err = f.in(ns, func(s Socket) error {
 		device, err := s.Find(d.Name)
 		found = device != nil

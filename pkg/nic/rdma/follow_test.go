@@ -84,7 +84,7 @@ var (
 func TestSharedStays(t *testing.T) {
 	k := &fakeKernel{devices: map[string]*netnamespace.Namespace{"mlx5_3": host}}
 	f := k.follower()
-	d := Device{Name: "mlx5_3"}
+	d := IBDevice{Name: "mlx5_3"}
 	require.NoError(t, f.Leave(d, host))
 	require.NoError(t, f.Enter(d, host, pod, "net1"))
 	require.NoError(t, f.Return(d, host, pod, "ens1f0v0"))
@@ -95,7 +95,7 @@ func TestSharedStays(t *testing.T) {
 func TestExclusiveMoves(t *testing.T) {
 	k := &fakeKernel{exclusive: true, devices: map[string]*netnamespace.Namespace{"mlx5_3": host}}
 	f := k.follower()
-	d := Device{Name: "mlx5_3"}
+	d := IBDevice{Name: "mlx5_3"}
 	require.NoError(t, f.Leave(d, host))
 	for _, want := range [][]string{{"mlx5_3 from host to pod"}, nil} {
 		require.NoError(t, f.Enter(d, host, pod, "net1"))
@@ -124,7 +124,7 @@ func TestExclusiveMoves(t *testing.T) {
 func TestSoftRoCEIsRecreated(t *testing.T) {
 	k := &fakeKernel{devices: map[string]*netnamespace.Namespace{"rxe0": host}}
 	f := k.follower()
-	d := Device{Name: "rxe0", Soft: true}
+	d := IBDevice{Name: "rxe0", Soft: true}
 	for _, want := range [][]string{{"remove rxe0"}, nil} {
 		require.NoError(t, f.Leave(d, host))
 		require.Equal(t, want, k.took())
@@ -144,7 +144,7 @@ func TestSoftRoCEIsRecreated(t *testing.T) {
 func TestSoftRoCEInExclusiveMode(t *testing.T) {
 	k := &fakeKernel{exclusive: true, devices: map[string]*netnamespace.Namespace{}, refuse: errors.New("interrupted")}
 	f := k.follower()
-	d := Device{Name: "rxe0", Soft: true}
+	d := IBDevice{Name: "rxe0", Soft: true}
 	require.ErrorIs(t, f.Enter(d, host, pod, "net1"), k.refuse)
 	require.Equal(t, []string{"make rxe0 of net1 in pod", "rxe0 from host to pod"}, k.took())
 	k.refuse = nil
@@ -172,6 +172,6 @@ func TestReturnSearchesNamespaces(t *testing.T) {
 		}
 		return fakeSocket{k, ns}, nil
 	})
-	require.NoError(t, f.Return(Device{Name: "mlx5_3"}, host, nil, ""))
+	require.NoError(t, f.Return(IBDevice{Name: "mlx5_3"}, host, nil, ""))
 	require.Same(t, host, k.devices["mlx5_3"])
 }

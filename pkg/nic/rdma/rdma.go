@@ -24,8 +24,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// Device is an RDMA device. The zero value means no device.
-type Device struct {
+// IBDevice is an RDMA device, which the kernel calls an ib_device also on Ethernet. The zero value means no device.
+type IBDevice struct {
 	// Name is the kernel's name for the device, such as mlx5_3.
 	Name string `json:"name"`
 	// Soft is true for Soft-RoCE.
@@ -42,7 +42,7 @@ const (
 var nameFormat = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
 
 // Check returns an error if the device's name is invalid.
-func (d Device) Check() error {
+func (d IBDevice) Check() error {
 	if !nameFormat.MatchString(d.Name) {
 		return fmt.Errorf("%.64q is not the name of an RDMA device such as mlx5_3", d.Name)
 	}
@@ -63,35 +63,35 @@ func (s Sysfs) path(elem ...string) string {
 }
 
 // Of returns the RDMA device of a PCI device, or else the Soft-RoCE device on its interface. ifName may be empty.
-func (s Sysfs) Of(pciAddr, ifName string) (Device, error) {
+func (s Sysfs) Of(pciAddr, ifName string) (IBDevice, error) {
 	names, err := s.hardware(pciAddr)
 	switch {
 	case err != nil:
-		return Device{}, err
+		return IBDevice{}, err
 	case len(names) > 1:
-		return Device{}, fmt.Errorf("the RDMA devices %s all belong to %s, so the one to use is ambiguous",
+		return IBDevice{}, fmt.Errorf("the RDMA devices %s all belong to %s, so the one to use is ambiguous",
 			strings.Join(names, ", "), pciAddr)
 	case len(names) == 1:
-		return Device{Name: names[0]}, nil
+		return IBDevice{Name: names[0]}, nil
 	case ifName == "":
-		return Device{}, nil
+		return IBDevice{}, nil
 	}
 	soft, err := entries(s.path(virtual, "infiniband"))
 	if err != nil {
-		return Device{}, err
+		return IBDevice{}, err
 	}
 	for _, name := range soft {
 		if parent, err := read(s.path(virtual, "infiniband", name, "parent")); err == nil && parent == ifName {
-			return Device{Name: name, Soft: true}, nil
+			return IBDevice{Name: name, Soft: true}, nil
 		}
 	}
-	return Device{}, nil
+	return IBDevice{}, nil
 }
 
 // hardware lists the RDMA devices of a PCI device. A device in another network namespace is visible only through its
 // verbs device.
 func (s Sysfs) hardware(pciAddr string) ([]string, error) {
-	base := s.base(Device{}, pciAddr)
+	base := s.base(IBDevice{}, pciAddr)
 	names, err := entries(filepath.Join(base, "infiniband"))
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (s Sysfs) hardware(pciAddr string) ([]string, error) {
 }
 
 // base returns the directory that contains the class directories of a device.
-func (s Sysfs) base(d Device, pciAddr string) string {
+func (s Sysfs) base(d IBDevice, pciAddr string) string {
 	if d.Soft {
 		return s.path(virtual)
 	}
@@ -117,7 +117,7 @@ func (s Sysfs) base(d Device, pciAddr string) string {
 // DeviceFiles returns the device files of a PCI device's RDMA device: the verbs file, the files for management
 // datagrams if the kernel has them, and the connection manager's file, which all devices share. Their numbers can
 // change after a move.
-func (s Sysfs) DeviceFiles(d Device, pciAddr string) ([]string, error) {
+func (s Sysfs) DeviceFiles(d IBDevice, pciAddr string) ([]string, error) {
 	files, err := s.filesIn(d, pciAddr, verbsClass)
 	switch {
 	case err != nil:
@@ -136,7 +136,7 @@ func (s Sysfs) DeviceFiles(d Device, pciAddr string) ([]string, error) {
 
 // filesIn returns the device files of one class. It omits the issm files, through which a process could announce itself
 // as a subnet manager.
-func (s Sysfs) filesIn(d Device, pciAddr, class string) (files []string, err error) {
+func (s Sysfs) filesIn(d IBDevice, pciAddr, class string) (files []string, err error) {
 	dir := filepath.Join(s.base(d, pciAddr), class)
 	names, err := entries(dir)
 	for _, name := range names {

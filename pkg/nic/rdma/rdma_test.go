@@ -31,7 +31,7 @@ func TestHardware(t *testing.T) {
 
 	pci := "bus/pci/devices/" + addr + "/"
 	write(t, root, pci+"infiniband/mlx5_3/node_guid", "0")
-	want := Device{Name: "mlx5_3"}
+	want := IBDevice{Name: "mlx5_3"}
 	d, err = root.Of(addr, "ens1f0v0")
 	require.NoError(t, err)
 	require.Equal(t, want, d)
@@ -77,7 +77,7 @@ func TestSoft(t *testing.T) {
 	write(t, root, "devices/virtual/misc/rdma_cm/dev", "10:62")
 	d, err := root.Of(addr, "ens1f0v0")
 	require.NoError(t, err)
-	require.Equal(t, Device{Name: "rxe1", Soft: true}, d)
+	require.Equal(t, IBDevice{Name: "rxe1", Soft: true}, d)
 	files, err := root.DeviceFiles(d, addr)
 	require.NoError(t, err)
 	require.Equal(t, []string{"/dev/infiniband/uverbs1", "/dev/infiniband/rdma_cm"}, files)
@@ -91,10 +91,10 @@ func TestSoft(t *testing.T) {
 // Check rejects invalid device names, which may come from a file.
 func TestCheck(t *testing.T) {
 	for _, name := range []string{"mlx5_3", "rocep3s0f0v1", "rxe0"} {
-		require.NoError(t, Device{Name: name}.Check())
+		require.NoError(t, IBDevice{Name: name}.Check())
 	}
 	for _, name := range []string{"", "../x", "a/b", "a b", "-a"} {
-		require.Error(t, Device{Name: name}.Check())
+		require.Error(t, IBDevice{Name: name}.Check())
 	}
 }
 

@@ -19,7 +19,8 @@ import (
 // container from reaching the device of another claim.
 
 const (
-	// minorsKey is locked in [Node.Changes] from the prediction of a minor number until the function has that number.
+	// minorsKey is locked in [NodeState.Changes] from the prediction of a minor number until the function has that
+	// number.
 	minorsKey = "minors"
 	// groupsDir is the directory of sysfs that has an entry for each VFIO group's device file.
 	groupsDir = "devices/virtual/vfio"
@@ -57,7 +58,7 @@ func (b Binder) Minor(addr string) (int, error) {
 }
 
 // AddMinors records minor numbers through which the function's containers have device access.
-func (n *Node) AddMinors(addr string, minors []int) {
+func (n *NodeState) AddMinors(addr string, minors []int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.minors == nil {
@@ -69,7 +70,7 @@ func (n *Node) AddMinors(addr string, minors []int) {
 }
 
 // DropMinors forgets those numbers, after the containers have exited.
-func (n *Node) DropMinors(addr string) {
+func (n *NodeState) DropMinors(addr string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.minors, addr)

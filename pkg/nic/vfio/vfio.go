@@ -26,8 +26,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// Node is the state that all kinds of device on a node share. The zero value is ready for use.
-type Node struct {
+// NodeState is the state that all kinds of device on a node share. The zero value is ready for use.
+type NodeState struct {
 	// Changes serializes driver changes for each PCI address.
 	Changes driverbind.Changes
 
@@ -38,7 +38,7 @@ type Node struct {
 
 // Binder changes the drivers of PCI functions. Each change can be repeated after a crash at any step.
 type Binder struct {
-	*Node
+	*NodeState
 	Bus driverbind.Bus
 	Log *slog.Logger
 	// Noun names the functions in messages: "VF" or "NIC".

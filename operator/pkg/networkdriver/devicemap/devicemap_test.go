@@ -101,7 +101,7 @@ func (v *viewer) until(isSeen func() bool) {
 
 func (v *viewer) device(node, name string) Device {
 	for _, d := range v.nodes[node].Devices {
-		if d.Device.Device == name {
+		if d.ListedDevice.Device == name {
 			return d
 		}
 	}

@@ -46,13 +46,13 @@ type Node struct {
 	// Group is the value of the node's group label.
 	Group string `json:"group,omitempty"`
 	// Agent is the problem with the node's agent, if any.
-	Agent   *inventory.Problem `json:"agent,omitempty"`
-	Devices []Device           `json:"devices,omitempty"`
+	Agent   *inventory.DeviceProblem `json:"agent,omitempty"`
+	Devices []Device                 `json:"devices,omitempty"`
 }
 
 // Device is a device with a short summary of its health.
 type Device struct {
-	inventory.Device
+	inventory.ListedDevice
 	Health string `json:"health"`
 }
 
@@ -112,7 +112,7 @@ func (m *model) since(c *cursor) (Update, <-chan struct{}) {
 func (m *model) join(name string) Node {
 	n := m.nodes[name]
 	joined := Node{Name: name, Group: n.group}
-	add := func(d inventory.Device) {
+	add := func(d inventory.ListedDevice) {
 		if joined.Agent != nil {
 			d.Problems = append(slices.Clip(d.Problems), *joined.Agent)
 		}
@@ -141,7 +141,8 @@ func (m *model) join(name string) Node {
 	}
 	joined.Gone = n.agent == nil && len(joined.Devices) == 0
 	slices.SortFunc(joined.Devices, func(a, b Device) int {
-		return cmp.Or(cmp.Compare(a.PF, b.PF), cmp.Compare(a.Device.Device, b.Device.Device), cmp.Compare(a.Pool, b.Pool))
+		return cmp.Or(cmp.Compare(a.PF, b.PF), cmp.Compare(a.ListedDevice.Device, b.ListedDevice.Device),
+			cmp.Compare(a.Pool, b.Pool))
 	})
 	return joined
 }

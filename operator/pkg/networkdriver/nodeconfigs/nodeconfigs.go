@@ -46,7 +46,7 @@ type NodeConfig struct {
 	// differs from Digest if the server added or dropped fields.
 	WrittenDigest Digest `json:"-"`
 	// Verdicts is what the node serves. Trim sets it, and copies share its map.
-	Verdicts serving.Node `json:"-"`
+	Verdicts serving.NodeVerdicts `json:"-"`
 	// RestrictedPools have claims: NetworkOnly. Trim sets it, and copies share it.
 	RestrictedPools []string `json:"-"`
 	// UsedPools have prepared devices, and may have left the config since. Trim sets it, and copies share it.

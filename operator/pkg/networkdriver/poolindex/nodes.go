@@ -14,7 +14,7 @@ import (
 // group is the nodes that have the same verdicts. A cluster has few groups, so judging each network on each of them
 // does not cost networks times nodes.
 type group struct {
-	serving.Node
+	serving.NodeVerdicts
 	key [sha256.Size]byte
 	// names is sorted, and never empty.
 	names []string
@@ -31,11 +31,11 @@ func newNodeGroups() nodeGroups {
 }
 
 // add adds a node that has no group.
-func (s nodeGroups) add(name string, node serving.Node) {
+func (s nodeGroups) add(name string, node serving.NodeVerdicts) {
 	encoded, _ := json.Marshal(node) // Marshaling cannot fail for these field types.
 	key := sha256.Sum256(encoded)
 	if s.groups[key] == nil {
-		s.groups[key] = &group{Node: node, key: key}
+		s.groups[key] = &group{NodeVerdicts: node, key: key}
 	}
 	g := s.groups[key]
 	i, _ := slices.BinarySearch(g.names, name)
@@ -44,10 +44,10 @@ func (s nodeGroups) add(name string, node serving.Node) {
 }
 
 // remove returns the verdicts that the node had, or the zero value.
-func (s nodeGroups) remove(name string) serving.Node {
+func (s nodeGroups) remove(name string) serving.NodeVerdicts {
 	g := s.byName[name]
 	if g == nil {
-		return serving.Node{}
+		return serving.NodeVerdicts{}
 	}
 	delete(s.byName, name)
 	i, _ := slices.BinarySearch(g.names, name)
@@ -55,5 +55,5 @@ func (s nodeGroups) remove(name string) serving.Node {
 	if len(g.names) == 0 {
 		delete(s.groups, g.key)
 	}
-	return g.Node
+	return g.NodeVerdicts
 }

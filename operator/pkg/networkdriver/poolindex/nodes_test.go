@@ -12,8 +12,8 @@ import (
 )
 
 func TestAlikeNodesShareAGroup(t *testing.T) {
-	withPorts := func(ports int) serving.Node {
-		return serving.Node{VLANs: map[string]*serving.VLANProblems{"pool": {Ports: ports}}}
+	withPorts := func(ports int) serving.NodeVerdicts {
+		return serving.NodeVerdicts{VLANs: map[string]*serving.VLANProblems{"pool": {Ports: ports}}}
 	}
 	s := newNodeGroups()
 	s.add("b", withPorts(1))

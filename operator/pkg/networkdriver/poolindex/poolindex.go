@@ -149,7 +149,7 @@ func (x *Index) setNode(name string, o client.Object) (changed []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	before := x.nodes.remove(name)
-	now := serving.Node{}
+	now := serving.NodeVerdicts{}
 	if o != nil {
 		now = o.(*nodeconfigs.NodeConfig).Verdicts
 		x.nodes.add(name, now)

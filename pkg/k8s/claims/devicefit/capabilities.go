@@ -88,7 +88,7 @@ func PoolFor(c claimconfig.DeviceConfig, pool poolConfig, isOnNodeNIC func() boo
 
 // Allowed returns the highest capability that the device's pod may have, and the reason for that limit, if any. The
 // pool is the result of [PoolFor]. A network can lower the limit of a pool that someone has written.
-func Allowed(c claimconfig.DeviceConfig, d Device, pool poolConfig) (most Capability, why string) {
+func Allowed(c claimconfig.DeviceConfig, d Facts, pool poolConfig) (most Capability, why string) {
 	most, why = allowedBy(pool, &c, &d)
 	for lower := range most {
 		if lower.String() == PodCapabilities(c) {
@@ -98,7 +98,7 @@ func Allowed(c claimconfig.DeviceConfig, d Device, pool poolConfig) (most Capabi
 	return most, why
 }
 
-func allowedBy(pool poolConfig, c *config, d *Device) (most Capability, why string) {
+func allowedBy(pool poolConfig, c *config, d *Facts) (most Capability, why string) {
 	for most := range NetAdmin + 1 {
 		switch {
 		case pool.PodCapabilities != most.String():

@@ -19,8 +19,8 @@ import (
 
 type config = claimconfig.DeviceConfig
 
-// Device is what is known about a device. A field that is zero causes no refusal.
-type Device struct {
+// Facts are what is known about a device. A field that is zero causes no refusal.
+type Facts struct {
 	// Kind is nil if it is unknown.
 	Kind *devicekind.Kind
 	// Noun names the kind in messages, with its article. Name names the device, and NIC its parent or its PF.
@@ -92,10 +92,10 @@ func (all Refusals) Err() error {
 }
 
 // Check returns why the device cannot have the configuration, whose network must have been looked up.
-func Check(c claimconfig.DeviceConfig, d Device) (found Refusals) {
+func Check(c claimconfig.DeviceConfig, d Facts) (found Refusals) {
 	for _, rule := range []struct {
 		topic Topic
-		check func(*config, *Device) *Refusal
+		check func(*config, *Facts) *Refusal
 	}{
 		{Parameters, checkParameters},
 		{Link, checkKind}, {Link, checkRDMA}, {Link, checkMode}, {Link, checkParent}, {Link, checkUserspace},
@@ -110,6 +110,6 @@ func Check(c claimconfig.DeviceConfig, d Device) (found Refusals) {
 	return found
 }
 
-func hasNoInterface(c *config, d *Device) bool {
+func hasNoInterface(c *config, d *Facts) bool {
 	return c.Driver != "" || c.Userspace || d.IsBoundToUserspace
 }

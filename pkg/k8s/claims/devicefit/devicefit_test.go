@@ -79,7 +79,7 @@ func TestDoubtsAreNoRefusals(t *testing.T) {
 		{"driver: vfio-pci", plain, ""},
 	} {
 		joined, _ := join(t, c.parameters, c.network)
-		require.Empty(t, Check(joined, Device{}), c)
+		require.Empty(t, Check(joined, Facts{}), c)
 		require.Empty(t, NewDoubts(joined, joined), c)
 		doubts := NewDoubts(config{}, joined)
 		require.Equal(t, c.want == "", len(doubts) == 0, "%v: %v", c, doubts)

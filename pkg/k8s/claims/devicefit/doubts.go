@@ -36,7 +36,7 @@ func NewDoubts(before, after claimconfig.DeviceConfig) (found []Doubt) {
 
 func doubtsAbout(c config) (found []Doubt) {
 	found = doubtsAboutVF(c) // The PF applies these, whichever driver the VF has.
-	if hasNoInterface(&c, &Device{}) {
+	if hasNoInterface(&c, &Facts{}) {
 		return found
 	}
 	if c.Clock != "" {

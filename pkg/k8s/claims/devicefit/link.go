@@ -17,7 +17,7 @@ import (
 
 // This file has the rules for what the device itself must apply.
 
-func checkParameters(c *config, _ *Device) *Refusal {
+func checkParameters(c *config, _ *Facts) *Refusal {
 	err := c.CheckLink()
 	if err == nil {
 		return nil
@@ -26,7 +26,7 @@ func checkParameters(c *config, _ *Device) *Refusal {
 		Fix: "change the claim or the network"}
 }
 
-func checkKind(c *config, d *Device) *Refusal {
+func checkKind(c *config, d *Facts) *Refusal {
 	if d.Kind == nil {
 		return nil
 	}
@@ -61,7 +61,7 @@ func checkKind(c *config, d *Device) *Refusal {
 	return nil
 }
 
-func checkRDMA(c *config, d *Device) *Refusal {
+func checkRDMA(c *config, d *Facts) *Refusal {
 	if c.RDMA && c.Driver == "" && d.NoRDMA {
 		err := problem.Errorf("rdma: %s has no RDMA device", d.Name).
 			Fix("load the NIC's RDMA kernel module on the node, or select devices whose rdma attribute is true")
@@ -84,7 +84,7 @@ func checkRDMA(c *config, d *Device) *Refusal {
 	return nil
 }
 
-func checkMode(c *config, d *Device) *Refusal {
+func checkMode(c *config, d *Facts) *Refusal {
 	var cause problem.Error
 	switch {
 	case d.Mode != "L3":
@@ -103,7 +103,7 @@ func checkMode(c *config, d *Device) *Refusal {
 		Cause: "ipvlan in the mode L3 supports neither a VLAN nor DHCP nor SLAAC", Fix: "use the mode L2"}
 }
 
-func checkParent(c *config, d *Device) *Refusal {
+func checkParent(c *config, d *Facts) *Refusal {
 	switch {
 	case d.Kind == nil:
 	case d.MaxMTU != 0 && c.MTU() > d.MaxMTU && d.Kind.Name == devicekind.Netdev:
@@ -133,7 +133,7 @@ func checkParent(c *config, d *Device) *Refusal {
 
 // checkUserspace refuses what a device with a userspace driver cannot have. The PF applies the VLAN, the VF settings
 // and the MAC address, and the pod's program applies addresses, routes and the MTU.
-func checkUserspace(c *config, d *Device) *Refusal {
+func checkUserspace(c *config, d *Facts) *Refusal {
 	refuse := func(settings, cause, fix string) *Refusal {
 		return &Refusal{Cause: cause, Fix: fix, Err: problem.Errorf(
 			"network: %s has %s, but the device has no interface", c.Network, settings).
@@ -164,7 +164,7 @@ func checkUserspace(c *config, d *Device) *Refusal {
 	return nil
 }
 
-func checkClock(c *config, d *Device) *Refusal {
+func checkClock(c *config, d *Facts) *Refusal {
 	if c.Clock == "" || d.Kind == nil || d.Kind.IsHardware && (c.Clock != v2alpha1.ClockSteer || d.Kind.OwnsPort) {
 		return nil
 	}

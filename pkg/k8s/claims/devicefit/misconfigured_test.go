@@ -18,14 +18,14 @@ func TestWhoseSettingDoesNotFit(t *testing.T) {
 	macvlan := devicekind.Of("macvlan")
 	reachable := &netsettings.Network{ReachableFromNode: true}
 	jumbo := &netsettings.Network{MTU: 9000}
-	parent := &Device{Kind: &macvlan, MaxMTU: 1500}
+	parent := &Facts{Kind: &macvlan, MaxMTU: 1500}
 	for name, tt := range map[string]struct {
 		refusal *Refusal
 		isFault bool
 	}{
-		"the kind": {checkNodePath(&config{Joined: reachable}, &Device{Kind: &vf}), true},
+		"the kind": {checkNodePath(&config{Joined: reachable}, &Facts{Kind: &vf}), true},
 		"the mode": {
-			checkNodePath(&config{Joined: reachable}, &Device{Kind: &macvlan, Mode: "vepa"}), true,
+			checkNodePath(&config{Joined: reachable}, &Facts{Kind: &macvlan, Mode: "vepa"}), true,
 		},
 		"keepAddresses":     {checkNodePath(&config{Joined: reachable, KeepAddresses: true}, parent), false},
 		"the network's MTU": {checkParent(&config{Joined: jumbo}, parent), true},

@@ -36,12 +36,12 @@ func WithClass(c claimconfig.DeviceConfig, spec *networkSpec) claimconfig.Device
 }
 
 // OnNIC describes the network's devices on a NIC. The kind of an application's own device manager is unknown.
-func OnNIC(spec *networkSpec, nic v2alpha1.NICStatus) Device {
+func OnNIC(spec *networkSpec, nic v2alpha1.NICStatus) Facts {
 	kind := devicekind.Of(nic.Manager)
 	if !kind.IsBuiltIn() {
-		return Device{}
+		return Facts{}
 	}
-	d := Device{
+	d := Facts{
 		Kind: &kind, Noun: "a " + nic.Manager + " device", Name: nic.Name, NIC: nic.Name, MaxMTU: int(nic.MaxMTU),
 		NoRDMA: nic.NoRDMA, NoVLANFiltering: nic.NoVLANFiltering, IsInfiniBand: kind.Name == devicekind.IPoIB,
 	}

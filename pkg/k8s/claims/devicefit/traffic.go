@@ -15,7 +15,7 @@ import (
 
 // This file has the rules for what the agent does with the traffic of a device.
 
-func checkAddressing(c *config, d *Device) *Refusal {
+func checkAddressing(c *config, d *Facts) *Refusal {
 	source := "DHCP"
 	if !c.UsesDHCP() {
 		source = "SLAAC"
@@ -40,7 +40,7 @@ func checkAddressing(c *config, d *Device) *Refusal {
 		Cause: fmt.Sprintf("the network uses %s, but %s", source, cause), Fix: fix}
 }
 
-func checkNodePath(c *config, d *Device) *Refusal {
+func checkNodePath(c *config, d *Facts) *Refusal {
 	var cause, fix string
 	mark := problem.Refusal
 	switch {
@@ -70,7 +70,7 @@ func checkNodePath(c *config, d *Device) *Refusal {
 	}
 }
 
-func checkBandwidth(c *config, d *Device) *Refusal {
+func checkBandwidth(c *config, d *Facts) *Refusal {
 	var cause, forClaim string
 	switch {
 	case c.Bandwidth() == claimconfig.Bandwidth{}:
@@ -89,7 +89,7 @@ func checkBandwidth(c *config, d *Device) *Refusal {
 }
 
 // PolicyBypass returns how the device's traffic gets around network policy and how to prevent that, or "".
-func PolicyBypass(c claimconfig.DeviceConfig, d Device) string {
+func PolicyBypass(c claimconfig.DeviceConfig, d Facts) string {
 	switch {
 	case hasNoInterface(&c, &d):
 		return problem.Sprintf("a userspace driver (VFIO) does not use the kernel's network stack").
@@ -102,7 +102,7 @@ func PolicyBypass(c claimconfig.DeviceConfig, d Device) string {
 
 const useBestEffort = "set the network's spec.policy.mode to " + string(v2alpha1.PolicyBestEffort)
 
-func checkPolicy(c *config, d *Device) *Refusal {
+func checkPolicy(c *config, d *Facts) *Refusal {
 	if !IsStrict(*c) {
 		return nil
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1/devicematch"
 )
 
-// Device has the properties by which filters select a device. An empty value matches nothing.
-type Device struct {
+// Properties are those by which filters select a device. An empty value matches nothing.
+type Properties struct {
 	// A list of names starts with the interface's name, and continues with its alternative names.
 	IfNames, PFNames, ParentNames     []string
 	Address, Vendor, DeviceID, Driver string
@@ -38,7 +38,7 @@ type Field struct {
 	// Identifies is true if a value names a particular device rather than a type of hardware.
 	Identifies bool
 
-	values func(Device) []string
+	values func(Properties) []string
 	scope  scope
 }
 
@@ -46,27 +46,27 @@ type Field struct {
 // filters. It must not be changed.
 var Fields = []Field{
 	{"ifNames", func(f *filter) *[]string { return &f.IfNames }, slices.Contains[[]string], true,
-		func(d Device) []string { return d.IfNames }, ofExclusive},
+		func(d Properties) []string { return d.IfNames }, ofExclusive},
 	{"pfNames", func(f *filter) *[]string { return &f.PfNames }, slices.Contains[[]string], true,
-		func(d Device) []string { return d.PFNames }, ofVFs},
+		func(d Properties) []string { return d.PFNames }, ofVFs},
 	{"pfPciAddrs", func(f *filter) *[]string { return &f.PfPciAddrs }, devicematch.HasPCIAddress, true,
-		func(d Device) []string { return []string{d.PFAddress} }, ofVFs},
+		func(d Properties) []string { return []string{d.PFAddress} }, ofVFs},
 	{"pfDeviceIDs", func(f *filter) *[]string { return &f.PfDeviceIDs }, devicematch.HasPCIID, false,
-		func(d Device) []string { return []string{d.PFDeviceID} }, ofVFs},
+		func(d Properties) []string { return []string{d.PFDeviceID} }, ofVFs},
 	{"parentIfNames", func(f *filter) *[]string { return &f.ParentIfNames }, slices.Contains[[]string], true,
-		func(d Device) []string { return d.ParentNames }, ofParents},
+		func(d Properties) []string { return d.ParentNames }, ofParents},
 	{"pciAddrs", func(f *filter) *[]string { return &f.PciAddrs }, devicematch.HasPCIAddress, true,
-		func(d Device) []string { return []string{d.Address} }, ofExclusive},
+		func(d Properties) []string { return []string{d.Address} }, ofExclusive},
 	{"vendorIDs", func(f *filter) *[]string { return &f.VendorIDs }, devicematch.HasPCIID, false,
-		func(d Device) []string { return []string{d.Vendor} }, ofExclusive},
+		func(d Properties) []string { return []string{d.Vendor} }, ofExclusive},
 	{"deviceIDs", func(f *filter) *[]string { return &f.DeviceIDs }, devicematch.HasPCIID, false,
-		func(d Device) []string { return []string{d.DeviceID} }, ofExclusive},
+		func(d Properties) []string { return []string{d.DeviceID} }, ofExclusive},
 	{"drivers", func(f *filter) *[]string { return &f.Drivers }, devicematch.HasDriver, false,
-		func(d Device) []string { return []string{d.Driver} }, ofExclusive},
+		func(d Properties) []string { return []string{d.Driver} }, ofExclusive},
 }
 
 // Matches reports whether each of the [Fields] is empty or has a value of the device.
-func (d Device) Matches(f *filter) bool {
+func (d Properties) Matches(f *filter) bool {
 	for _, field := range Fields {
 		if list := *field.List(f); len(list) > 0 && !field.matches(list, d) {
 			return false
@@ -78,7 +78,7 @@ func (d Device) Matches(f *filter) bool {
 // hasVFRanges reports whether the field names a PF, which VF indexes may follow: ens1f0#0,2-7.
 func (field Field) hasVFRanges() bool { return field.scope == ofVFs && field.Identifies }
 
-func (field Field) matches(list []string, d Device) bool {
+func (field Field) matches(list []string, d Properties) bool {
 	isOwn := func(value string) bool {
 		return slices.ContainsFunc(field.values(d), func(own string) bool {
 			return own != "" && field.Has([]string{value}, own)
@@ -91,7 +91,7 @@ func (field Field) matches(list []string, d Device) bool {
 }
 
 // Value returns what the list would have to contain to match the device, or "" if nothing would.
-func (field Field) Value(d Device) string {
+func (field Field) Value(d Properties) string {
 	switch values := field.values(d); {
 	case len(values) == 0 || values[0] == "":
 		return ""

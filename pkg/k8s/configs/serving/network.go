@@ -14,8 +14,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 )
 
-// Node has all verdicts of a NodeConfig. It is small enough to keep for each node, and is not changed.
-type Node struct {
+// NodeVerdicts has all verdicts of a NodeConfig. It is small enough to keep for each node, and is not changed.
+type NodeVerdicts struct {
 	Config Verdict
 	Pools  map[string]Verdict
 	// VLANs has the pools on whose parents some VLANs have a problem.
@@ -34,8 +34,8 @@ type Node struct {
 }
 
 // Of judges a NodeConfig.
-func Of(config *nodeConfig) Node {
-	n := Node{
+func Of(config *nodeConfig) NodeVerdicts {
+	n := NodeVerdicts{
 		Config: Config(config), Pools: make(map[string]Verdict, len(config.Spec.Pools)),
 		Driver: cmp.Or(config.Spec.DriverName, v2alpha1.DefaultDriverName), Unsupported: UnsupportedOn(config),
 	}
@@ -85,7 +85,7 @@ func mayHaveVFs(pool poolConfig) bool {
 
 // Network calls [Network] for the node's pools, and takes into account whether each suits the network. wish is the
 // network's wish, or nil if it has none.
-func (n Node) Network(spec *networkSpec, wish *v2alpha1.Wish) (pool string, v Verdict) {
+func (n NodeVerdicts) Network(spec *networkSpec, wish *v2alpha1.Wish) (pool string, v Verdict) {
 	if wish != nil {
 		w := n.Wishes[wish.Key]
 		return w.Pool, w.Judge(spec)

@@ -60,7 +60,7 @@ type use struct {
 }
 
 // With returns the node with its holds. The result changes only if a merge may, and not with each pod.
-func (n Node) With(holds []Hold) Node {
+func (n NodeFacts) With(holds []Hold) NodeFacts {
 	n.uses = map[use]bool{}
 	n.needs = map[poolfilter.Port]int32{}
 	ports := n.portsByDevice()
@@ -93,7 +93,7 @@ func (n Node) With(holds []Hold) Node {
 }
 
 // portsByDevice has the ports by the names of their parents, physical NICs and published PFs.
-func (n Node) portsByDevice() map[string]poolfilter.Port {
+func (n NodeFacts) portsByDevice() map[string]poolfilter.Port {
 	ports := map[string]poolfilter.Port{}
 	for _, name := range slices.Sorted(maps.Keys(n.NICs)) {
 		for _, manager := range []string{devicekind.Macvlan, devicekind.IPvlan, devicekind.Bridge} {
@@ -111,7 +111,8 @@ func (n Node) portsByDevice() map[string]poolfilter.Port {
 }
 
 // locate returns the port of an allocated device, and the number of a VF or a numbered share.
-func (n Node) locate(device string, ports map[string]poolfilter.Port) (_ poolfilter.Port, index int32, found bool) {
+func (n NodeFacts) locate(device string, ports map[string]poolfilter.Port,
+) (_ poolfilter.Port, index int32, found bool) {
 	if port, found := ports[device]; found {
 		return port, 0, true
 	}
@@ -140,7 +141,7 @@ func routingID(address, format string) (id int64, ok bool) {
 }
 
 // isUsed reports whether the port has a use that passes the test.
-func (n Node) isUsed(port poolfilter.Port, test func(use) bool) bool {
+func (n NodeFacts) isUsed(port poolfilter.Port, test func(use) bool) bool {
 	for u := range n.uses {
 		if n.samePort(u.port, port) && test(u) {
 			return true
@@ -150,7 +151,7 @@ func (n Node) isUsed(port poolfilter.Port, test func(use) bool) bool {
 }
 
 // choose returns the first of a wish's NICs that its pods have, or else the first that the node has.
-func (n Node) choose(w *v2alpha1.Wish) poolfilter.Port {
+func (n NodeFacts) choose(w *v2alpha1.Wish) poolfilter.Port {
 	candidates := candidatesOf(w)
 	isOwn := func(u use) bool { return u.wish.Attribute == w.Attribute }
 	return candidates[cmp.Or(
@@ -160,7 +161,7 @@ func (n Node) choose(w *v2alpha1.Wish) poolfilter.Port {
 }
 
 // IsParentFor reports whether a device is a parent on one of the wish's NICs, under any of its names.
-func (n Node) IsParentFor(w *v2alpha1.Wish, device string) bool {
+func (n NodeFacts) IsParentFor(w *v2alpha1.Wish, device string) bool {
 	named := n.portsByDevice()[device]
 	return slices.ContainsFunc(candidatesOf(w), func(p poolfilter.Port) bool {
 		return p.IsParent() && (p.ParentDevice() == device || n.samePort(named, p))
@@ -168,7 +169,7 @@ func (n Node) IsParentFor(w *v2alpha1.Wish, device string) bool {
 }
 
 // LacksAllOf reports whether a wish has several names, of which the node has none.
-func (n Node) LacksAllOf(w v2alpha1.Wish) bool {
+func (n NodeFacts) LacksAllOf(w v2alpha1.Wish) bool {
 	return len(w.OtherIfNames) > 0 &&
 		!slices.ContainsFunc(candidatesOf(&w), func(p poolfilter.Port) bool { return n.NICs[p.NIC] != "" })
 }
@@ -177,7 +178,7 @@ func (n Node) LacksAllOf(w v2alpha1.Wish) bool {
 // wins, then the mode that those pods have got, and then the wish whose own pods have come furthest.
 //
 // The mode comes first because a hold has the present wish of its network, which may have been edited since.
-func (n Node) right(o Outcome) int {
+func (n NodeFacts) right(o Outcome) int {
 	const stages = int(Prepared) + 2
 	var ofPort, ofMode, ofWish int
 	for u := range n.uses {
@@ -195,7 +196,7 @@ func (n Node) right(o Outcome) int {
 }
 
 // preparedPorts returns the ports whose devices pods have, in a fixed order.
-func (n Node) preparedPorts() (ports []poolfilter.Port) {
+func (n NodeFacts) preparedPorts() (ports []poolfilter.Port) {
 	for u := range n.uses {
 		if u.stage == Prepared {
 			ports = append(ports, u.port)
@@ -206,7 +207,7 @@ func (n Node) preparedPorts() (ports []poolfilter.Port) {
 }
 
 // need returns the number of links or VFs with which all pods of the port can return.
-func (n Node) need(port poolfilter.Port) (count int32) {
+func (n NodeFacts) need(port poolfilter.Port) (count int32) {
 	for held, need := range n.needs {
 		if n.samePort(held, port) {
 			count = max(count, need)
@@ -216,7 +217,7 @@ func (n Node) need(port poolfilter.Port) (count int32) {
 }
 
 // heldNames returns the value of the field HeldNames for the parents of the wishes.
-func (n Node) heldNames(outcomes []Outcome) (all map[string][]string) {
+func (n NodeFacts) heldNames(outcomes []Outcome) (all map[string][]string) {
 	for _, o := range outcomes {
 		var names []string
 		for u := range n.uses {

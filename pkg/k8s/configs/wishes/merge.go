@@ -22,8 +22,8 @@ import (
 // maxAttributes is the limit for the attributes of a pool, which leaves a device room for the driver's own.
 const maxAttributes = 8
 
-// Node is what only the agent knows. The zero value takes each name as it is written.
-type Node struct {
+// NodeFacts are what only the agent knows. The zero value takes each name as it is written.
+type NodeFacts struct {
 	// NICs maps all names of the NICs, and the name default, to the kernel's names.
 	NICs map[string]string
 	// Hardware is keyed by the kernel's names.
@@ -31,7 +31,7 @@ type Node struct {
 	// Modes are those of the previous merge.
 	Modes Modes
 
-	// [Node.With] sets these.
+	// [NodeFacts.With] sets these.
 	uses  map[use]bool
 	needs map[poolfilter.Port]int32
 }
@@ -44,13 +44,13 @@ type Hardware struct {
 	VFOffset, VFStride int32
 }
 
-func (n Node) kernelName(p poolfilter.Port) string { return cmp.Or(n.NICs[p.NIC], p.NIC) }
+func (n NodeFacts) kernelName(p poolfilter.Port) string { return cmp.Or(n.NICs[p.NIC], p.NIC) }
 
 // sameNIC reports whether two ports are on one NIC.
-func (n Node) sameNIC(a, b poolfilter.Port) bool { return n.kernelName(a) == n.kernelName(b) }
+func (n NodeFacts) sameNIC(a, b poolfilter.Port) bool { return n.kernelName(a) == n.kernelName(b) }
 
 // check refuses what the wish's NIC can never do. Merging such a wish would keep the NIC from serving the others.
-func (n Node) check(w *v2alpha1.Wish, port poolfilter.Port) error {
+func (n NodeFacts) check(w *v2alpha1.Wish, port poolfilter.Port) error {
 	name := n.kernelName(port)
 	switch nic := n.Hardware[name]; {
 	case port.Manager == devicekind.Netdev && name == n.NICs[v2alpha1.DefaultParent]:
@@ -67,7 +67,7 @@ func (n Node) check(w *v2alpha1.Wish, port poolfilter.Port) error {
 }
 
 // samePort reports whether two ports have the same devices. The parent default is a device of its own.
-func (n Node) samePort(a, b poolfilter.Port) bool {
+func (n NodeFacts) samePort(a, b poolfilter.Port) bool {
 	return a.Manager == b.Manager && n.sameNIC(a, b) && (a.NIC == v2alpha1.DefaultParent) == (b.NIC == v2alpha1.DefaultParent)
 }
 
@@ -90,11 +90,11 @@ type Merged struct {
 	Outcomes []Outcome
 
 	written *v2alpha1.CiliumNetworkDriverNodeConfigSpec
-	node    Node
+	node    NodeFacts
 }
 
 // Merge adds the wishes to a config that is valid and has its defaults.
-func Merge(config *nodeConfig, node Node) *Merged {
+func Merge(config *nodeConfig, node NodeFacts) *Merged {
 	var order []Outcome
 	for _, wish := range config.Wishes {
 		order = append(order, Outcome{Wish: wish, Port: node.choose(&wish)})
@@ -122,7 +122,7 @@ func Merge(config *nodeConfig, node Node) *Merged {
 	return m
 }
 
-func mergeInOrder(config *nodeConfig, node Node, order []Outcome) *Merged {
+func mergeInOrder(config *nodeConfig, node NodeFacts, order []Outcome) *Merged {
 	m := &Merged{Spec: &config.Spec, written: &config.Spec, node: node}
 	for _, o := range order {
 		next := &nodeConfig{Spec: *m.Spec.DeepCopy()}

@@ -38,7 +38,7 @@ const (
 )
 
 func TestMerge(t *testing.T) {
-	aliases := Node{
+	aliases := NodeFacts{
 		NICs:     map[string]string{"default": "eth0", "uplink": "eth0", "eth0": "eth0"},
 		Hardware: map[string]Hardware{"eth1": {PCIAddress: "0000:01:00.0", MaxVFs: 7, MaxMTU: 9000}},
 	}
@@ -120,7 +120,7 @@ func TestMerge(t *testing.T) {
 
 func TestPFGetsTheLargestSettings(t *testing.T) {
 	m := Merge(configOf(t, "{}", "device: {sriov: {ifName: eth1, vfCount: 6}}",
-		"{mtu: 9000, device: {sriov: {ifName: eth1, vfCount: 2}}}"), Node{})
+		"{mtu: 9000, device: {sriov: {ifName: eth1, vfCount: 2}}}"), NodeFacts{})
 	require.Equal(t, []v2alpha1.SRIOVDeviceConfig{{IfName: "eth1", VfCount: 6, MTU: 9000, WaitForDrain: true}},
 		m.Spec.DeviceManagerConfigs.SRIOV.Wished)
 }
@@ -131,7 +131,7 @@ func TestSelectorsShareAttributes(t *testing.T) {
 	for i := 1; i <= maxAttributes; i++ {
 		networks = append(networks, on(fmt.Sprintf("{matchLabels: {rack: r%d}}", i)))
 	}
-	m := Merge(configOf(t, "{}", networks...), Node{})
+	m := Merge(configOf(t, "{}", networks...), NodeFacts{})
 	require.Equal(t, m.Outcomes[0].Wish, m.Outcomes[1].Wish, "two spellings of one selector")
 	last := len(networks) - 1
 	require.Empty(t, m.Outcomes[last-1].Skipped)
@@ -140,14 +140,15 @@ func TestSelectorsShareAttributes(t *testing.T) {
 
 func TestOwns(t *testing.T) {
 	macvlan := func(nic string) poolfilter.Port { return poolfilter.Port{Manager: "macvlan", NIC: nic} }
-	m := Merge(configOf(t, allNodes, onEth0, "device: {macvlan: {ifName: typo}}", "device: {bridge: {ifName: br0}}"), Node{})
+	m := Merge(configOf(t, allNodes, onEth0, "device: {macvlan: {ifName: typo}}", "device: {bridge: {ifName: br0}}"),
+		NodeFacts{})
 	require.True(t, m.Owns(macvlan("typo"), "macvlan.parents[1].ifName"))
 	require.True(t, m.Owns(poolfilter.Port{Manager: "bridge"}, ""))
 	require.False(t, m.Owns(macvlan("eth0"), "macvlan.parents[0].ifName"))
 	require.False(t, m.Owns(poolfilter.Port{Manager: "dummy"}, "dummy.count"))
 
 	m = Merge(configOf(t, "deviceManagerConfigs: {sriov: {enabled: true, ifaces: [{ifName: eth1}]}}",
-		"device: {sriov: {ifName: eth1, vfCount: 99}}"), Node{})
+		"device: {sriov: {ifName: eth1, vfCount: 99}}"), NodeFacts{})
 	require.True(t, m.Owns(poolfilter.Port{Manager: "sr-iov", NIC: "eth1"}, "wishes.vfCount"))
 	require.False(t, m.Owns(poolfilter.Port{Manager: "sr-iov", NIC: "eth1"}, "sriov.ifaces[0].ifName"))
 }
@@ -157,7 +158,7 @@ func TestNetworksOnMissingNICsCrowdOutNone(t *testing.T) {
 	for i := range 40 {
 		networks = append(networks, fmt.Sprintf("device: {macvlan: {ifName: nope%d}}", i))
 	}
-	m := Merge(configOf(t, "{}", append(networks, onEth0)...), Node{})
+	m := Merge(configOf(t, "{}", append(networks, onEth0)...), NodeFacts{})
 	require.Empty(t, m.Outcomes[40].Skipped)
 	require.Len(t, m.Spec.DeviceManagerConfigs.Macvlan.Parents, 41)
 }
@@ -177,7 +178,7 @@ func TestNodeChoosesAmongNames(t *testing.T) {
 		{"not that of a deleted network's pod", "eth0", []string{"eth0", "eno2"}, []Hold{{Device: "macvlan-eno2", Wish: ID{"old", "old"}}}},
 		{"not that of another's pod", "eth0", []string{"eth0", "eno2"}, []Hold{{Device: "macvlan-eno2", Wish: other}}},
 	} {
-		node := Node{NICs: map[string]string{}}
+		node := NodeFacts{NICs: map[string]string{}}
 		for _, name := range c.nics {
 			node.NICs[name] = name
 		}
@@ -187,7 +188,7 @@ func TestNodeChoosesAmongNames(t *testing.T) {
 }
 
 func TestReturningPodsGetTheirDevices(t *testing.T) {
-	node := Node{
+	node := NodeFacts{
 		NICs:     map[string]string{"eth1": "eth1"},
 		Hardware: map[string]Hardware{"eth1": {PCIAddress: "0000:01:00.0", MaxVFs: 7, VFOffset: 128, VFStride: 2}},
 	}
@@ -212,7 +213,7 @@ func TestReturningPodsGetTheirDevices(t *testing.T) {
 // Both networks had pods in the mode bridge. The older one was then edited, and its holds have got its new wish.
 func TestEditedModeTakesNoNICFromPods(t *testing.T) {
 	const private = "device: {macvlan: {ifName: eth0, mode: private}}"
-	nics := Node{NICs: map[string]string{"eth0": "eth0", "uplink": "eth0"}}
+	nics := NodeFacts{NICs: map[string]string{"eth0": "eth0", "uplink": "eth0"}}
 	config := configOf(t, "{}", private, "device: {macvlan: {ifName: uplink}}")
 	holds := func(edited, other Stage) []Hold {
 		return []Hold{

@@ -51,7 +51,7 @@ func ReportedModes(config *nodeConfig) (modes Modes) {
 	return modes
 }
 
-func (n Node) hasModeOf(o Outcome) bool {
+func (n NodeFacts) hasModeOf(o Outcome) bool {
 	return slices.ContainsFunc(n.Modes, func(m portMode) bool {
 		return m.mode == modeOf(&o.Wish) && n.samePort(m.port, o.Port)
 	})

@@ -68,7 +68,7 @@ func portsOf(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) (ports []poolfilt
 	return ports
 }
 
-// Names returns the names of NICs that [Node.NICs] should have for the config.
+// Names returns the names of NICs that [NodeFacts.NICs] should have for the config.
 func Names(config *nodeConfig) []string {
 	names := []string{v2alpha1.DefaultParent}
 	for _, port := range portsOf(&config.Spec) {

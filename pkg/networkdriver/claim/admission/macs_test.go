@@ -23,13 +23,13 @@ func wantShare(t *testing.T, number int, parent, parameters string) *wanted {
 	config, err := types.ParseDeviceConfig([]byte(parameters))
 	require.NoError(t, err)
 	shared := device.Info{Name: parent, Ports: []string{"pf0"}, Shares: 9}
-	shared.NewShare = func(name, _ string) device.Device {
-		return devicetest.Device{Description: device.Info{Name: name, ShareOf: parent}}
+	shared.NewShare = func(name, _ string) device.Extended {
+		return devicetest.FakeDevice{Description: device.Info{Name: name, ShareOf: parent}}
 	}
 	name := fmt.Sprint(parent, "-", number)
 	return &wanted{
 		request: name, name: name, config: config, device: shared.NewShare(name, ""),
-		entry: &tables.DRADevice{Name: parent, Dev: devicetest.Device{Description: shared}},
+		entry: &tables.DRADevice{Name: parent, Dev: devicetest.FakeDevice{Description: shared}},
 	}
 }
 

@@ -95,7 +95,7 @@ type model struct {
 	vfs     int32
 }
 
-var modelNICs = wishes.Node{
+var modelNICs = wishes.NodeFacts{
 	NICs: map[string]string{"eth1": "eth1", "uplink": "eth1", "ens1f0": "eth1", "eth2": "eth2"},
 	Hardware: map[string]wishes.Hardware{
 		"eth1": {PCIAddress: "0000:01:00.0", MaxVFs: 7, VFOffset: 128, VFStride: 2},
@@ -525,12 +525,12 @@ func (m *model) Resolve(_ context.Context, queries []ipam.Query) ([]*types.Netwo
 
 // modelDevice is a device whose behavior follows from its description.
 type modelDevice struct {
-	*discoverytest.Device
+	*discoverytest.FakeDevice
 	info device.Info
 }
 
-func newModelDevice(info device.Info) device.Device {
-	return modelDevice{&discoverytest.Device{Name: info.Name}, info}
+func newModelDevice(info device.Info) device.Extended {
+	return modelDevice{&discoverytest.FakeDevice{Name: info.Name}, info}
 }
 
 func (d modelDevice) Info() device.Info                                      { return d.info }
@@ -549,7 +549,7 @@ func modelParent(manager types.DeviceManagerType, name, nic string, links int) d
 	return device.Info{
 		Traits: modelTraits(manager), Name: name, KernelIfName: nic, Ports: []string{nic}, MTU: 1500, Shares: links,
 		AltNames: map[string][]string{"eth1": {"uplink"}}[nic],
-		NewShare: func(share, _ string) device.Device {
+		NewShare: func(share, _ string) device.Extended {
 			return newModelDevice(device.Info{Traits: modelTraits(manager), Name: share, ShareOf: name, CheckConfig: checkMTU})
 		},
 	}

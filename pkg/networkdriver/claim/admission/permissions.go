@@ -127,7 +127,7 @@ func claimChoosesPlugin(pools Pools, w *wanted) bool {
 
 // checkRDMA refuses a NIC's RDMA device in the kernel's shared mode, unless the administrator has accepted what package
 // rdmafiles describes.
-func (c *Checker) checkRDMA(w *wanted, d rdma.Device) error {
+func (c *Checker) checkRDMA(w *wanted, d rdma.IBDevice) error {
 	if !w.config.RDMA || !device.NeedsExclusiveRDMA(d, c.poolFor(w), c.SharedRDMA) {
 		return nil
 	}

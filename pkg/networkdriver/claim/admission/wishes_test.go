@@ -20,7 +20,7 @@ import (
 
 // namedNIC is a device of which only the manager and the NIC matter.
 type namedNIC struct {
-	device.Device
+	device.Extended
 	info device.Info
 }
 
@@ -45,7 +45,7 @@ func TestOneNetworksWishWidensNoOther(t *testing.T) {
 	skipped := wish("device: {macvlan: {ifName: eth1}}")
 	config := &v2alpha1.CiliumNetworkDriverNodeConfig{Wishes: []v2alpha1.Wish{*shared, *dpdk, *plain, *otherNIC, *skipped}}
 	config.Spec.Default()
-	merged := wishes.Merge(config, wishes.Node{})
+	merged := wishes.Merge(config, wishes.NodeFacts{})
 	c := partialChecker(Params{
 		Pools: networkOnly{}, Wishes: func() *wishes.Merged { return merged },
 		Pool:     func(string) v2alpha1.CiliumNetworkDriverDevicePoolConfig { return merged.Spec.Pools[0] },
@@ -73,7 +73,7 @@ func TestOneNetworksWishWidensNoOther(t *testing.T) {
 			pool: "nic-eth1", wish: test.wish, config: test.config, manager: manager,
 			entry: &tables.DRADevice{Dev: namedNIC{info: device.Info{Traits: device.Traits{Manager: manager}, KernelIfName: "eth1"}}},
 		}
-		err := errors.Join(c.checkWish(w), c.checkRDMA(w, rdma.Device{Name: "mlx5_0"}))
+		err := errors.Join(c.checkWish(w), c.checkRDMA(w, rdma.IBDevice{Name: "mlx5_0"}))
 		if test.refusal == "" {
 			require.NoError(t, err, name)
 		} else {

@@ -96,7 +96,7 @@ func TestAwaitDevicesThatComeIntoTheirPool(t *testing.T) {
 	require.Eventually(t, func() bool {
 		return log.Count("Waiting for a device that is not in its pool yet", "device=a", "claim=default/c") == 1
 	}, waitFor, tick)
-	f.AddDevice(&claimtest.Device{Name: "a", Kernel: "ens1f0v0"})
+	f.AddDevice(&claimtest.FakeDevice{Name: "a", Kernel: "ens1f0v0"})
 	<-done
 }
 
@@ -115,7 +115,7 @@ func TestAwaitDevicesThatAreBeingCreated(t *testing.T) {
 	require.Eventually(t, func() bool {
 		return log.Count("Waiting for a device that is not in its pool yet", "device=b", "claim=default/c") == 1
 	}, waitFor, tick)
-	f.AddDevice(&claimtest.Device{Name: "b"})
+	f.AddDevice(&claimtest.FakeDevice{Name: "b"})
 	<-done
 	_, err := f.Prepare(t.Context(), claim)
 	require.NoError(t, err)

@@ -20,7 +20,7 @@ func TestPrepareReportsGoneDevice(t *testing.T) {
 	require.Len(t, f.Host.Events, 1)
 	require.Contains(t, f.Host.Events[0], `c, pod-c: DeviceGone: request "net": device b is gone`)
 
-	f.AddDevice(&claimtest.Device{Name: "b", Kernel: "b"})
+	f.AddDevice(&claimtest.FakeDevice{Name: "b", Kernel: "b"})
 	_, err = f.Prepare(t.Context(), claim)
 	require.NoError(t, err)
 }

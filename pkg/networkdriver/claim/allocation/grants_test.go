@@ -16,7 +16,7 @@ import (
 
 func newOpenPool(t *testing.T, class string) *fixture {
 	f := newFixture(t)
-	f.AddDevice(&claimtest.Device{Name: "a", RDMA: rdma.Device{Name: "rxe0", Soft: true}})
+	f.AddDevice(&claimtest.FakeDevice{Name: "a", RDMA: rdma.IBDevice{Name: "rxe0", Soft: true}})
 	f.Networks.Rules["pool"] = v2alpha1.ClaimsAny
 	f.Networks.Classes["class"] = []string{class}
 	f.Networks.ByName["lan"] = &types.Network{}
@@ -57,7 +57,7 @@ func TestOnlyClassLetsPodLeaveNetwork(t *testing.T) {
 
 func TestParentGrantsItsRDMA(t *testing.T) {
 	f := newOpenPool(t, "{}")
-	f.AddDevice(&claimtest.Device{Name: "b", Of: "parent", RDMA: rdma.Device{Name: "rxe1", Soft: true}})
+	f.AddDevice(&claimtest.FakeDevice{Name: "b", Of: "parent", RDMA: rdma.IBDevice{Name: "rxe1", Soft: true}})
 	_, err := f.Prepare(t.Context(), newClaim("c", with("net", "b"), fromClaim(`{"network":"lan","rdma":true}`)))
 	require.NoError(t, err)
 }

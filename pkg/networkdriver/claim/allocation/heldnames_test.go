@@ -46,9 +46,9 @@ func TestRecordOfAParentUnderAnotherName(t *testing.T) {
 		r := newRestored(t, claimtest.NewAPI(
 			newClaim("c", forPod("p"), with("net", "a"), fromClaim(`{"network":"lan"}`), recorded("a", record))))
 		r.Networks.ByName["lan"] = &types.Network{Wish: wish}
-		r.restorer.NICs = func(names []string) (wishes.Node, error) {
+		r.restorer.NICs = func(names []string) (wishes.NodeFacts, error) {
 			require.Equal(t, []string{"uplink", "eno1"}, names)
-			return wishes.Node{NICs: map[string]string{"uplink": "eth1", "eth1": "eth1", "eth2": "eth2"}}, nil
+			return wishes.NodeFacts{NICs: map[string]string{"uplink": "eth1", "eth1": "eth1", "eth2": "eth2"}}, nil
 		}
 		require.NoError(t, r.restorer.Restore(t.Context(), []*corev1.Pod{podWith("p", "c")}))
 		require.Equal(t, isRestored, len(r.Rows()) == 1, "%s: %s", parent, r.log)

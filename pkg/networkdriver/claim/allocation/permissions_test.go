@@ -234,7 +234,7 @@ func TestRDMAAmongTenants(t *testing.T) {
 		{rule: v2alpha1.ClaimsNone, mode: rdma.ModeShared, allowedByPool: true},
 	} {
 		f := newFixture(t)
-		f.AddDevice(&claimtest.Device{Name: "a", RDMA: rdma.Device{Name: "mlx5_3", Soft: c.soft}})
+		f.AddDevice(&claimtest.FakeDevice{Name: "a", RDMA: rdma.IBDevice{Name: "mlx5_3", Soft: c.soft}})
 		f.Networks.Rules["pool"] = c.rule
 		f.Networks.Classes["class"] = []string{parameters}
 		f.Admission.SharedRDMA = c.allowed

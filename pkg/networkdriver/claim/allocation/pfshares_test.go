@@ -28,9 +28,9 @@ const pf0 = "pf-eth0"
 // addVFs adds VFs of the PF eth0, and one VF of another PF that no share of eth0 may get.
 func (f *fixture) addVFs(names ...string) {
 	for _, name := range names {
-		f.AddDevice(&claimtest.Device{Name: name, PFName: "eth0"})
+		f.AddDevice(&claimtest.FakeDevice{Name: name, PFName: "eth0"})
 	}
-	f.AddDevice(&claimtest.Device{Name: "z", PFName: "eth1"})
+	f.AddDevice(&claimtest.FakeDevice{Name: "z", PFName: "eth1"})
 }
 
 func (f *fixture) setFault(vf, of string) {

@@ -90,7 +90,7 @@ func TestUncheckedAddressIsHeldFromTheStart(t *testing.T) {
 func TestDeviceWithoutRulesWaitsInPrepare(t *testing.T) {
 	policyTest(t, func(t *testing.T, f *policyFixture) {
 		f.Networks.ByName["blue"].Policy = nil
-		f.AddDevice(&claimtest.Device{Name: "c", NoLink: true})
+		f.AddDevice(&claimtest.FakeDevice{Name: "c", NoLink: true})
 		owners := formerOwner()
 		require.NoError(t, f.api.Tracker().Create(peerSets, owners, ""))
 		require.ErrorContains(t, f.prepare("c"), "policies still list address 192.0.2.1 for a former pod")

@@ -101,7 +101,7 @@ func TestPolicyForDeviceWithoutRulesIsReported(t *testing.T) {
 	policyTest(t, func(t *testing.T, f *policyFixture) {
 		f.Networks.ByName["blue"].Policy = nil
 		f.pod = policytest.Annotated("storage")
-		f.AddDevice(&claimtest.Device{Name: "c", NoLink: true})
+		f.AddDevice(&claimtest.FakeDevice{Name: "c", NoLink: true})
 		_, err := f.Prepare(t.Context(), newClaim("a", with("net1", "a")))
 		require.NoError(t, errors.Join(err, f.start("a"), f.prepare("c"), f.start("c")))
 		require.Zero(t, f.scanned())

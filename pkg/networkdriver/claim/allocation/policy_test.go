@@ -72,8 +72,8 @@ func testWithoutCRD(t *testing.T, test func(*testing.T, *policyFixture)) {
 		node.Rules = []podtraffic.Rule{f.enforcer}
 		f.fixture = fixtureOn(node)
 		node.Host.IfIndex = 7
-		f.AddDevice(&claimtest.Device{Name: "a", Kernel: "eth1"})
-		f.AddDevice(&claimtest.Device{Name: "b", Kernel: "eth2"})
+		f.AddDevice(&claimtest.FakeDevice{Name: "a", Kernel: "eth1"})
+		f.AddDevice(&claimtest.FakeDevice{Name: "b", Kernel: "eth2"})
 		f.api = fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{
 			netpolicy.Resource: "MultiNetworkPolicyList", peerSets: v2alpha1.PeerSetKind + "List",
 			crds: "CustomResourceDefinitionList",
@@ -282,7 +282,7 @@ func TestPrepareDoesNotTrustLaggingWatch(t *testing.T) {
 func TestBypasses(t *testing.T) {
 	policyTest(t, func(t *testing.T, f *policyFixture) {
 		f.bypass.Cause = "container app has NET_ADMIN"
-		f.AddDevice(&claimtest.Device{Name: "c", NoLink: true})
+		f.AddDevice(&claimtest.FakeDevice{Name: "c", NoLink: true})
 		for device, want := range map[string]string{"a": f.bypass.Cause, "c": "VFIO"} {
 			f.Networks.ByName["blue"] = &types.Network{Policy: &v2alpha1.PolicyEnforcement{Mode: v2alpha1.PolicyStrict}}
 			require.ErrorContains(t, f.prepare(device), want)

@@ -38,8 +38,9 @@ func TestPrepare(t *testing.T) {
 	require.Equal(t, []string{"a", "b"}, f.Status.Applied["uid-c"])
 	require.Empty(t, f.Status.TakeWithdrawn())
 	require.Equal(t, &tables.DRAAllocation{
-		DeviceName: "a", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.Device{Host: f.Host, Name: "a", Found: true},
-		Pool: "pool", PodUID: "uid-pod-c", ClaimUID: "uid-c", Config: types.DeviceConfig{PodIfName: "net1", Vlan: ptr.To(5)},
+		DeviceName: "a", Manager: types.DeviceManagerTypeSRIOV,
+		PreparedDevice: &claimtest.FakeDevice{Host: f.Host, Name: "a", Found: true},
+		Pool:           "pool", PodUID: "uid-pod-c", ClaimUID: "uid-c", Config: types.DeviceConfig{PodIfName: "net1", Vlan: ptr.To(5)},
 		ClaimNamespace: "default", ClaimName: "c", PodName: "pod-c", Request: "net",
 	}, f.Row("a"))
 	require.Len(t, f.Rows(), 2)
@@ -107,8 +108,8 @@ func TestPrepareRefuses(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			f := newFixture(t, "a", "b", "dummy0")
-			f.AddDevice(&claimtest.Device{Name: "first", Kernel: "eth0"})
-			f.AddDevice(&claimtest.Device{Name: "kernel", Kernel: "ens1v0"})
+			f.AddDevice(&claimtest.FakeDevice{Name: "first", Kernel: "eth0"})
+			f.AddDevice(&claimtest.FakeDevice{Name: "kernel", Kernel: "ens1v0"})
 			_, err := f.Prepare(t.Context(), tt.claim)
 			want := "prepare claim default/c: " + tt.err
 			result := "error"
@@ -313,7 +314,8 @@ func TestPrepareRollsBack(t *testing.T) {
 				kept = append(kept, row.DeviceName)
 				require.Equal(t, "Failed", row.Summary())
 				require.Equal(t, "reason Failed: roll back a failed prepare: boom", row.Error)
-				require.True(t, row.PreparedDevice.(*claimtest.Device).Found, "the row must know how to free the device")
+				require.True(t, row.PreparedDevice.(*claimtest.FakeDevice).Found,
+					"the row must know how to free the device")
 			}
 			require.Equal(t, tt.kept, kept)
 			require.Equal(t, tt.withdrawn, len(f.Status.TakeWithdrawn()) > 0)
@@ -432,7 +434,7 @@ func TestPrepareLinklessOfAnEarlierPod(t *testing.T) {
 	_, err := f.Prepare(t.Context(), newClaim("c", forPod("first"), with("net", "a")))
 	require.NoError(t, err)
 	f.Insert(f.Row("a").With(func(r *tables.DRAAllocation) {
-		dev := *r.PreparedDevice.(*claimtest.Device)
+		dev := *r.PreparedDevice.(*claimtest.FakeDevice)
 		r.PreparedDevice = &dev
 		dev.NoLink = true
 	}))

@@ -62,7 +62,7 @@ func TestStuckReleaseDelaysNoOtherClaim(t *testing.T) {
 func TestReleaseAsSoonAsSandboxEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
-		f.AddDevice(&claimtest.Device{Name: "a", NoLink: true})
+		f.AddDevice(&claimtest.FakeDevice{Name: "a", NoLink: true})
 		f.prepareEach("a")
 		sandbox := f.Host.StartSandbox("pod-a", "s1")
 		f.leaveOver("a")

@@ -81,7 +81,7 @@ type RestorerParams struct {
 	Pools    admission.Pools
 	Classes  admission.Classes
 	// NICs describes the node's NICs that have one of the names.
-	NICs func(names []string) (wishes.Node, error)
+	NICs func(names []string) (wishes.NodeFacts, error)
 	// Addresses verifies a record's addresses, and retains those of a device that is left in its pod.
 	Addresses RestoredAddresses
 	// Reservations receives the VFs that were prepared and are not restored.

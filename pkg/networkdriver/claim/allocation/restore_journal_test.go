@@ -138,9 +138,9 @@ func TestRestoreFromTheJournal(t *testing.T) {
 				require.Equal(t, tt.restored, row.ClaimName)
 				require.Equal(t, tt.state, row.Summary())
 				want := claimtest.PreparedRow("a")
-				want.PreparedDevice.(*claimtest.Device).Host = r.Host
+				want.PreparedDevice.(*claimtest.FakeDevice).Host = r.Host
 				if tt.empty || tt.restored == "d" {
-					want.PreparedDevice.(*claimtest.Device).Checkpoint = "" // it comes from the record
+					want.PreparedDevice.(*claimtest.FakeDevice).Checkpoint = "" // it comes from the record
 				}
 				want.ClaimUID = kubetypes.UID("uid-" + row.ClaimName)
 				want.ClaimName = row.ClaimName
@@ -166,8 +166,8 @@ func TestRestoreFromTheJournal(t *testing.T) {
 func TestRestoreQuarantines(t *testing.T) {
 	for name, change := range map[string]func(*tables.DRAAllocation){
 		"an unknown device manager": func(row *tables.DRAAllocation) { row.Manager = "macvlan" },
-		"another device":            func(row *tables.DRAAllocation) { row.PreparedDevice = &claimtest.Device{Name: "b", Found: true} },
-		"no prepared device":        func(row *tables.DRAAllocation) { row.PreparedDevice = &claimtest.Device{Name: "a"} },
+		"another device":            func(row *tables.DRAAllocation) { row.PreparedDevice = &claimtest.FakeDevice{Name: "b", Found: true} },
+		"no prepared device":        func(row *tables.DRAAllocation) { row.PreparedDevice = &claimtest.FakeDevice{Name: "a"} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := claimtest.NewJournal(t, t.TempDir(), testDriver)

@@ -108,8 +108,9 @@ func TestRestore(t *testing.T) {
 	r := newRestored(t, claimtest.NewAPI(claim))
 	require.NoError(t, r.restorer.Restore(t.Context(), []*corev1.Pod{podWith("p", "c")}))
 	require.Equal(t, []*tables.DRAAllocation{{
-		DeviceName: "a", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.Device{Host: r.Host, Name: "a", Found: true},
-		Pool: "pool", PodUID: "uid-p", ClaimUID: "uid-c", Config: types.DeviceConfig{PodIfName: "net1", Vlan: ptr.To(5)},
+		DeviceName: "a", Manager: types.DeviceManagerTypeSRIOV,
+		PreparedDevice: &claimtest.FakeDevice{Host: r.Host, Name: "a", Found: true},
+		Pool:           "pool", PodUID: "uid-p", ClaimUID: "uid-c", Config: types.DeviceConfig{PodIfName: "net1", Vlan: ptr.To(5)},
 		ClaimNamespace: "default", ClaimName: "c", PodName: "p", Request: "net", State: tables.StateUnlocated, FormerIPs: ips,
 	}}, r.Rows())
 	require.Equal(t, fakeObserver{"uid-c": 1, "withdrawn uid-c": 1}, r.observed, "a record of a former version is rewritten")
@@ -141,7 +142,7 @@ func TestRestoreWhatPrepareWrote(t *testing.T) {
 	require.Len(t, r.Rows(), 2)
 	for i, row := range r.Rows() {
 		want := f.Rows()[i]
-		want.PreparedDevice.(*claimtest.Device).Host = r.Host
+		want.PreparedDevice.(*claimtest.FakeDevice).Host = r.Host
 		want = want.With(func(r *tables.DRAAllocation) { r.State = tables.StateUnlocated })
 		require.Equal(t, want, row)
 	}

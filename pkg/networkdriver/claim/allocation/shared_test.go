@@ -20,15 +20,15 @@ import (
 
 // fakeShared is a device with shares.
 type fakeShared struct {
-	*claimtest.Device
+	*claimtest.FakeDevice
 	shares int
 }
 
 func (d fakeShared) Info() device.Info {
-	info := d.Device.Info()
+	info := d.FakeDevice.Info()
 	info.Shares = d.shares
-	info.NewShare = func(name, owner string) device.Device {
-		return &claimtest.Device{Host: d.Host, Name: name, Of: d.Name, Owner: owner}
+	info.NewShare = func(name, owner string) device.Extended {
+		return &claimtest.FakeDevice{Host: d.Host, Name: name, Of: d.Name, Owner: owner}
 	}
 	return info
 }
@@ -37,7 +37,7 @@ func (f *fixture) addShared(name string, shares int) {
 	f.T.Helper()
 	txn := f.DB.WriteTxn(f.Devices)
 	_, _, err := f.Devices.Insert(txn, &tables.DRADevice{Name: name, Manager: types.DeviceManagerTypeSRIOV,
-		Dev: fakeShared{&claimtest.Device{Host: f.Host, Name: name}, shares}})
+		Dev: fakeShared{&claimtest.FakeDevice{Host: f.Host, Name: name}, shares}})
 	require.NoError(f.T, err)
 	txn.Commit()
 }
@@ -74,14 +74,14 @@ func TestShares(t *testing.T) {
 	row := f.Row("nic-" + string(share2))
 	require.Equal(t, "nic", row.Published())
 	require.Equal(t, "nic", row.Inventoried())
-	require.Equal(t, "uid-one/y/0", row.PreparedDevice.(*claimtest.Device).Owner)
+	require.Equal(t, "uid-one/y/0", row.PreparedDevice.(*claimtest.FakeDevice).Owner)
 
 	r := newRestored(t, f.api)
 	require.NoError(t, r.restorer.Restore(t.Context(), []*corev1.Pod{podWith("pod-one", "one"), podWith("pod-two", "two")}))
 	require.Len(t, r.Rows(), 3)
 	for i, row := range r.Rows() {
 		want := f.Rows()[i]
-		want.PreparedDevice.(*claimtest.Device).Host = r.Host
+		want.PreparedDevice.(*claimtest.FakeDevice).Host = r.Host
 		require.Equal(t, want.With(func(r *tables.DRAAllocation) { r.State = tables.StateUnlocated }), row)
 	}
 	require.Zero(t, r.log.Count("level=WARN"), r.log.String())

@@ -86,7 +86,7 @@ func TestUnprepareFreesTheRowAsItIsAfterReturn(t *testing.T) {
 	f.MarkAttached("a")
 	f.Host.OnDetach = func() {
 		f.Insert(f.Row("a").With(func(r *tables.DRAAllocation) {
-			r.PreparedDevice = &claimtest.Device{Host: f.Host, Name: "a2", Found: true}
+			r.PreparedDevice = &claimtest.FakeDevice{Host: f.Host, Name: "a2", Found: true}
 		}))
 	}
 	f.Host.TakeCalls()

@@ -74,7 +74,7 @@ func TestTableOfKindsAgreesWithTheParameters(t *testing.T) {
 }
 
 func traitsOfKinds(t *testing.T) []device.Traits {
-	all := []device.Traits{(&sriov.Device{}).Info().Traits, (&netdev.Device{}).Info().Traits}
+	all := []device.Traits{(&sriov.VFDevice{}).Info().Traits, (&netdev.NIC{}).Info().Traits}
 	add := func(kind device.Kind, fields string) {
 		manager := kind.Start(types.Node{Logger: slog.New(slog.DiscardHandler)})(nil)
 		d, err := manager.Decode([]byte(`{"ifIndex":1,"mtu":1500,`+fields+`}`), device.ClaimStatus)

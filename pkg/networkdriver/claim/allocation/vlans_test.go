@@ -82,7 +82,7 @@ func TestNoOtherWayIntoAnUntaggedNetwork(t *testing.T) {
 		{types.DeviceManagerTypeSRIOV, v2alpha1.ClaimsAny, `{"vlan":1}`, ""},
 	} {
 		f := newFixture(t)
-		f.AddDeviceOf(test.manager, &claimtest.Device{Name: "a"})
+		f.AddDeviceOf(test.manager, &claimtest.FakeDevice{Name: "a"})
 		f.Networks.Rules["pool"] = test.rule
 		f.Networks.ClosedVLANs = []int{0}
 		request, err := f.Admission.Admit(t.Context(), newClaim("c", with("net", "a"), fromClaim(test.claim)), nil)

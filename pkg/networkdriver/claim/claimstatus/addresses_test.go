@@ -20,7 +20,7 @@ import (
 // attachedStatus returns the status of an attached device in the network.
 func attachedStatus(t *testing.T, network types.Network, change func(*tables.DRAAllocation)) deviceStatus {
 	row := &tables.DRAAllocation{
-		DeviceName: "a", Pool: "p", PreparedDevice: &claimtest.Device{Name: "a"},
+		DeviceName: "a", Pool: "p", PreparedDevice: &claimtest.FakeDevice{Name: "a"},
 		Attachment: &types.Attachment{IfName: "net1"},
 		Config:     types.DeviceConfig{Network: "lan", Joined: &network},
 	}

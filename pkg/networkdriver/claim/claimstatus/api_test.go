@@ -277,7 +277,7 @@ func (s *apiServer) testParametersAsWritten(t *testing.T) {
 		claim.Status.Devices = []resourceapi.AllocatedDeviceStatus{{Driver: otherDriver, Pool: claim.Status.Allocation.Devices.Results[1].Pool, Device: "g"}}
 		claim = s.create(claim)
 		rows := []*tables.DRAAllocation{{DeviceName: "a", Pool: "pool", ClaimNamespace: "default", ClaimName: name, ClaimUID: claim.UID,
-			PodUID: "uid", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.Device{Name: "a"}}}
+			PodUID: "uid", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.FakeDevice{Name: "a"}}}
 		writer := newWriter(t, WriterParams{
 			Client: NewClaimClient(s.client.ResourceV1()), DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 		})
@@ -312,9 +312,9 @@ func (s *apiServer) testLimits(t *testing.T) {
 	for i := range 40 {
 		row.Attachment.IPs = append(row.Attachment.IPs, fmt.Sprintf("192.0.2.%d/24", i/2))
 	}
-	row.PreparedDevice = &claimtest.Device{Name: "a"}
+	row.PreparedDevice = &claimtest.FakeDevice{Name: "a"}
 	s0 := mustStatuses(t, []*tables.DRAAllocation{row})
-	row.PreparedDevice = &claimtest.Device{Name: "a", Pad: strings.Repeat("x", resourceapi.AllocatedDeviceStatusDataMaxLength-len(s0[0].Data)-len(`,"pad":""`))}
+	row.PreparedDevice = &claimtest.FakeDevice{Name: "a", Pad: strings.Repeat("x", resourceapi.AllocatedDeviceStatusDataMaxLength-len(s0[0].Data)-len(`,"pad":""`))}
 	writer := newWriter(t, WriterParams{
 		Client: NewClaimClient(s.client.ResourceV1()), DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 	})
@@ -328,7 +328,7 @@ func (s *apiServer) testLimits(t *testing.T) {
 func (s *apiServer) testClaimRecreated(t *testing.T) {
 	claim := s.create(newClaim("recreated", with("net", "a")))
 	rows := []*tables.DRAAllocation{{DeviceName: "a", Pool: "pool", ClaimNamespace: "default", ClaimName: "recreated", ClaimUID: claim.UID,
-		PodUID: "uid", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.Device{Name: "a"}}}
+		PodUID: "uid", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.FakeDevice{Name: "a"}}}
 	writer := newWriter(t, WriterParams{
 		Client: NewClaimClient(s.client.ResourceV1()), DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 	})
@@ -396,7 +396,7 @@ func (s *apiServer) testForgedClass(t *testing.T) {
 func (s *apiServer) testRights(t *testing.T) {
 	claim := s.create(newClaim("rights", with("net", "a")))
 	rows := []*tables.DRAAllocation{{DeviceName: "a", Pool: "pool", ClaimNamespace: "default", ClaimName: "rights", ClaimUID: claim.UID,
-		PodUID: "uid", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.Device{Name: "a"}}}
+		PodUID: "uid", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.FakeDevice{Name: "a"}}}
 	config, err := s.plane.UserRESTConfig("driver")
 	require.NoError(t, err)
 	writer := newWriter(t, WriterParams{

@@ -127,7 +127,7 @@ func testOwners(t *testing.T, getter resourceclient.ResourceClaimsGetter, prefix
 	}
 	rows := func(claim tables.ClaimRef, attachment *types.Attachment) []*tables.DRAAllocation {
 		return []*tables.DRAAllocation{{DeviceName: "a", Pool: "pool", ClaimNamespace: claim.Namespace, ClaimName: claim.Name, ClaimUID: claim.UID,
-			PodUID: "uid", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.Device{Name: "a"}, Attachment: attachment}}
+			PodUID: "uid", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.FakeDevice{Name: "a"}, Attachment: attachment}}
 	}
 	net0 := &types.Attachment{IfName: "net0"}
 	net1 := &types.Attachment{IfName: "net1"}

@@ -15,7 +15,7 @@ import (
 )
 
 func TestRecordHidesOtherTenantsAttachments(t *testing.T) {
-	row := &tables.DRAAllocation{ClaimNamespace: "red", PreparedDevice: &claimtest.Device{Name: "a"}}
+	row := &tables.DRAAllocation{ClaimNamespace: "red", PreparedDevice: &claimtest.FakeDevice{Name: "a"}}
 	row.Config.Joined = &types.Network{
 		Policy: &v2alpha1.PolicyEnforcement{Attachments: []string{"blue/secret", "default/shared", "red/own"}},
 	}

@@ -56,7 +56,7 @@ func TestStatusOfPreparedDevices(t *testing.T) {
 }
 
 func TestStatusOf(t *testing.T) {
-	row := &tables.DRAAllocation{DeviceName: "a", Pool: "p", PreparedDevice: &claimtest.Device{Name: "a"}}
+	row := &tables.DRAAllocation{DeviceName: "a", Pool: "p", PreparedDevice: &claimtest.FakeDevice{Name: "a"}}
 	status := func(change func(*tables.DRAAllocation)) deviceStatus {
 		s, err := statusOf(row.With(change), testNode, testBoot, "")
 		require.NoError(t, err)
@@ -64,7 +64,7 @@ func TestStatusOf(t *testing.T) {
 	}
 	for reason, attachment := range map[string]*types.Attachment{"Prepared": nil, "Attached": {SandboxID: "sandbox", NetNS: "/run/netns/x"}} {
 		s := status(func(r *tables.DRAAllocation) {
-			r.PreparedDevice = &claimtest.Device{Name: "a", NoLink: true}
+			r.PreparedDevice = &claimtest.FakeDevice{Name: "a", NoLink: true}
 			r.Attachment = attachment
 		})
 		require.Equal(t, metav1.ConditionTrue, s.Ready, "a device without a link is ready when it is set up")
@@ -112,7 +112,8 @@ func TestStatusOf(t *testing.T) {
 	require.Equal(t, metav1.ConditionFalse, s.Ready, "an error counts also while attached")
 
 	_, err := statusOf(row.With(func(r *tables.DRAAllocation) {
-		r.PreparedDevice = &claimtest.Device{Name: "a", Pad: strings.Repeat("x", resourceapi.AllocatedDeviceStatusDataMaxLength)}
+		r.PreparedDevice = &claimtest.FakeDevice{Name: "a",
+			Pad: strings.Repeat("x", resourceapi.AllocatedDeviceStatusDataMaxLength)}
 	}), testNode, testBoot, "")
 	require.ErrorContains(t, err, "a claim's status holds at most 10240 for a device")
 }
@@ -121,7 +122,7 @@ func TestStatusOf(t *testing.T) {
 func TestPrepareRecordTooLarge(t *testing.T) {
 	claim := newClaim("c", with("net", "a"))
 	f := newWriterFixture(t, claimtest.NewAPI(claim))
-	f.AddDevice(&claimtest.Device{Name: "a", Pad: strings.Repeat("x", 20000)})
+	f.AddDevice(&claimtest.FakeDevice{Name: "a", Pad: strings.Repeat("x", 20000)})
 	_, err := f.Prepare(t.Context(), claim)
 	require.ErrorContains(t, err, "record the devices in the claim's status: device a: the record has")
 	require.Equal(t, []string{"setup a", "free a"}, f.Host.TakeCalls())

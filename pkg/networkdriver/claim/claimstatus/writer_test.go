@@ -73,7 +73,8 @@ func (f *writerFixture) committed() {
 	f.T.Helper()
 	// Insert a marker for a claim that does not exist. Its write fails after all earlier writes were started.
 	f.Insert(&tables.DRAAllocation{DeviceName: "marker", Pool: "marker", ClaimNamespace: "default", ClaimName: "marker",
-		ClaimUID: kubetypes.UID(fmt.Sprint("marker", time.Now().UnixNano())), PreparedDevice: &claimtest.Device{Host: f.Host}})
+		ClaimUID: kubetypes.UID(fmt.Sprint("marker",
+			time.Now().UnixNano())), PreparedDevice: &claimtest.FakeDevice{Host: f.Host}})
 	_, before := f.api.Counts()
 	require.Eventually(f.T, func() bool { _, after := f.api.Counts(); return after > before }, waitFor, tick)
 }

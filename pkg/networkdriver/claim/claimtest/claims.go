@@ -116,7 +116,8 @@ func PodWith(name string, claims ...string) *corev1.Pod {
 // PreparedRow returns the state of a device that claim "c" prepared for pod "p".
 func PreparedRow(device string) *tables.DRAAllocation {
 	return &tables.DRAAllocation{
-		DeviceName: device, Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &Device{Name: device, Found: true, Checkpoint: "settings"}, Pool: "pool",
+		DeviceName: device, Manager: types.DeviceManagerTypeSRIOV,
+		PreparedDevice: &FakeDevice{Name: device, Found: true, Checkpoint: "settings"}, Pool: "pool",
 		PodUID: "uid-p", ClaimUID: "uid-c", Config: types.DeviceConfig{PodIfName: "net1", Vlan: ptr.To(5)},
 		ClaimNamespace: "default", ClaimName: "c", PodName: "p", Request: "net",
 	}

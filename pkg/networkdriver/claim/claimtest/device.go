@@ -20,8 +20,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 )
 
-// Device is a device of a [Host].
-type Device struct {
+// FakeDevice is a device of a [Host].
+type FakeDevice struct {
 	Host   *Host  `json:"-"`
 	Name   string `json:"name"`
 	Kernel string `json:"kernel,omitempty"`
@@ -35,62 +35,68 @@ type Device struct {
 	// PFName is the PF of a VF.
 	PFName string `json:"pfName,omitempty"`
 	// Checkpoint is stored in the journal, but not in the claim status.
-	Checkpoint string      `json:"-"`
-	RDMA       rdma.Device `json:"-"`
+	Checkpoint string        `json:"-"`
+	RDMA       rdma.IBDevice `json:"-"`
 }
 
-func (d *Device) Encode(to device.Store) ([]byte, error) {
+func (d *FakeDevice) Encode(to device.Store) ([]byte, error) {
 	if to == device.ClaimStatus {
 		return d.MarshalJSON()
 	}
-	type plain Device
+	type plain FakeDevice
 	return json.Marshal(struct {
 		*plain
 		Checkpoint string `json:"noted"`
 	}{(*plain)(d), d.Checkpoint})
 }
 
-var _ device.Device = (*Device)(nil)
+var _ device.Extended = (*FakeDevice)(nil)
 
-func (d *Device) Info() device.Info {
+func (d *FakeDevice) Info() device.Info {
 	return device.Info{
 		Name: d.Name, KernelIfName: d.Kernel, ShareOf: cmp.Or(d.Of, d.Name), VF: device.VF{PFName: d.PFName},
-		ReadRDMADevice: func() rdma.Device { return d.RDMA },
+		ReadRDMADevice: func() rdma.IBDevice { return d.RDMA },
 	}
 }
 
-func (d *Device) Remember(context.Context, types.DeviceConfig) (types.Device, error) { return d, nil }
-func (d *Device) Exposure(types.DeviceConfig) (types.Exposure, error)                { return types.Exposure{}, nil }
-func (d *Device) Rebind(context.Context, device.RebindOptions) error                 { return errors.ErrUnsupported }
+func (d *FakeDevice) Remember(context.Context, types.DeviceConfig) (types.Device, error) {
+	return d, nil
+}
+func (d *FakeDevice) Exposure(types.DeviceConfig) (types.Exposure, error) {
+	return types.Exposure{}, nil
+}
+func (d *FakeDevice) Rebind(context.Context, device.RebindOptions) error {
+	return errors.ErrUnsupported
+}
 
-func (d *Device) MarshalJSON() ([]byte, error) {
-	type plain Device
+func (d *FakeDevice) MarshalJSON() ([]byte, error) {
+	type plain FakeDevice
 	return json.Marshal((*plain)(d))
 }
-func (d *Device) IfName() string       { return d.Name }
-func (d *Device) KernelIfName() string { return d.Kernel }
-func (d *Device) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
+func (d *FakeDevice) IfName() string       { return d.Name }
+func (d *FakeDevice) KernelIfName() string { return d.Kernel }
+func (d *FakeDevice) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
 	return nil
 }
-func (d *Device) Match(*v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return true }
-func (d *Device) Link() nic.Identity {
+func (d *FakeDevice) Match(*v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return true }
+func (d *FakeDevice) Link() nic.Identity {
 	if d.NoLink {
 		return nic.Identity{}
 	}
 	return nic.PCI(d.Name)
 }
-func (d *Device) HostState() nic.State            { return nic.State{Name: d.Kernel} }
-func (d *Device) Merge(types.Device) types.Device { return d }
+func (d *FakeDevice) HostState() nic.State            { return nic.State{Name: d.Kernel} }
+func (d *FakeDevice) Merge(types.Device) types.Device { return d }
 
 // Validate refuses a VLAN on a device whose name begins with "dummy".
-func (d *Device) Validate(cfg types.DeviceConfig) error {
+func (d *FakeDevice) Validate(cfg types.DeviceConfig) error {
 	if strings.HasPrefix(d.Name, "dummy") && cfg.Vlan != nil {
 		return errors.New("vlan: a dummy device has no VLAN filter")
 	}
 	return nil
 }
 
-func (d *Device) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
+func (d *FakeDevice) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	if err := d.Host.Enter(ctx, "setup "+d.Name); err != nil {
 		return nil, err
 	}
@@ -102,7 +108,7 @@ func (d *Device) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Devic
 	return &prepared, nil
 }
 
-func (d *Device) Free(ctx context.Context, _ types.DeviceConfig) error {
+func (d *FakeDevice) Free(ctx context.Context, _ types.DeviceConfig) error {
 	if !d.Found {
 		return errors.New("freed without having been set up")
 	}
@@ -116,7 +122,7 @@ func (d *Device) Free(ctx context.Context, _ types.DeviceConfig) error {
 	return err
 }
 
-// DeviceManager decodes stored values of [Device].
+// DeviceManager decodes stored values of [FakeDevice].
 type DeviceManager struct {
 	device.ManagerDefaults
 	Host *Host
@@ -128,7 +134,7 @@ func (m DeviceManager) Run(ctx context.Context, _ func(types.Snapshot)) error {
 	return nil
 }
 func (m DeviceManager) RestoreDevice(data []byte) (types.Device, error) {
-	type plain Device
+	type plain FakeDevice
 	var d plain
 	if err := json.Unmarshal(data, &d); err != nil {
 		return nil, fmt.Errorf("decode device: %w", err)
@@ -137,7 +143,7 @@ func (m DeviceManager) RestoreDevice(data []byte) (types.Device, error) {
 		return nil, errors.New("not a prepared device")
 	}
 	d.Host = m.Host
-	return (*Device)(&d), nil
+	return (*FakeDevice)(&d), nil
 }
 
 func (m DeviceManager) Decode(data []byte, from device.Store) (types.Device, error) {
@@ -149,6 +155,6 @@ func (m DeviceManager) Decode(data []byte, from device.Store) (types.Device, err
 		Checkpoint string `json:"noted"`
 	}
 	err = json.Unmarshal(data, &journaled)
-	d.(*Device).Checkpoint = journaled.Checkpoint
+	d.(*FakeDevice).Checkpoint = journaled.Checkpoint
 	return d, err
 }

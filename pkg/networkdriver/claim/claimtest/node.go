@@ -70,7 +70,7 @@ func NewNode(t testing.TB, names ...string) *Node {
 	}
 	n.Dependencies = new(fakenode.Complete(Dependencies{StatusWriter: n.Status, Addresses: n.Host}))
 	for _, name := range names {
-		n.AddDevice(&Device{Name: name})
+		n.AddDevice(&FakeDevice{Name: name})
 	}
 	return n
 }
@@ -99,10 +99,10 @@ func (n *Node) NewComponents(log *slog.Logger) (*executor.Executor, *admission.C
 }
 
 // AddDevice adds a device to the inventory.
-func (n *Node) AddDevice(d *Device) { n.AddDeviceOf(types.DeviceManagerTypeSRIOV, d) }
+func (n *Node) AddDevice(d *FakeDevice) { n.AddDeviceOf(types.DeviceManagerTypeSRIOV, d) }
 
 // AddDeviceOf is [Node.AddDevice] for any device manager.
-func (n *Node) AddDeviceOf(manager types.DeviceManagerType, d *Device) {
+func (n *Node) AddDeviceOf(manager types.DeviceManagerType, d *FakeDevice) {
 	n.T.Helper()
 	d.Host = n.Host
 	txn := n.DB.WriteTxn(n.Devices)

@@ -89,7 +89,8 @@ func TestVanishedDeviceEvictsItsPod(t *testing.T) {
 	evicting := []v2alpha1.CiliumNetworkDriverDevicePoolConfig{everything[0]}
 	evicting[0].FaultEffect = v2alpha1.FaultEffectNoExecute
 	f.SetPools(evicting)
-	row := &tables.DRAAllocation{Pool: evicting[0].PoolName, DeviceName: "lost", PreparedDevice: &discoverytest.Device{Name: "lost"}}
+	row := &tables.DRAAllocation{Pool: evicting[0].PoolName, DeviceName: "lost",
+		PreparedDevice: &discoverytest.FakeDevice{Name: "lost"}}
 	txn := f.db.WriteTxn(f.allocations)
 	_, _, err := f.allocations.Insert(txn, row)
 	require.NoError(t, err)
@@ -196,7 +197,8 @@ func TestHealthReports(t *testing.T) {
 		require.NoError(t, err)
 		txn := db.WriteTxn(allocations)
 		for _, name := range []string{"b", "a"} {
-			row := &tables.DRAAllocation{DeviceName: name, Pool: "fast", PreparedDevice: &discoverytest.Device{Name: name}}
+			row := &tables.DRAAllocation{DeviceName: name, Pool: "fast",
+				PreparedDevice: &discoverytest.FakeDevice{Name: name}}
 			_, _, err := allocations.Insert(txn, row)
 			require.NoError(t, err)
 		}

@@ -171,7 +171,7 @@ func TestAttributesOfPF(t *testing.T) {
 func TestDifferingAttributeIsEmpty(t *testing.T) {
 	f := pfNode{publish: v2alpha1.PublishPFs, vfs: 1}.start(t)
 	devices := f.publisher.devices.(statedb.RWTable[*tables.DRADevice])
-	odd := &sriov.Device{Addr: "0000:03:00.1", PFName: "ens1f0", Driver: "vfio-pci", Vendor: "0x8086"}
+	odd := &sriov.VFDevice{Addr: "0000:03:00.1", PFName: "ens1f0", Driver: "vfio-pci", Vendor: "0x8086"}
 	txn := f.db.WriteTxn(devices)
 	_, _, err := devices.Insert(txn, &tables.DRADevice{Name: odd.IfName(), Manager: types.DeviceManagerTypeSRIOV, Dev: odd})
 	require.NoError(t, err)

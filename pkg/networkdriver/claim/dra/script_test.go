@@ -132,7 +132,7 @@ func (c *publicationCell) publish(args []string) (string, error) {
 			s.Devices = append(s.Devices, discoverytest.Devices(manager, prefix, n)...)
 			continue
 		}
-		s.Devices = append(s.Devices, &discoverytest.Device{Name: arg, Kernel: arg, Manager: manager})
+		s.Devices = append(s.Devices, &discoverytest.FakeDevice{Name: arg, Kernel: arg, Manager: manager})
 	}
 	c.inventory.Publish(manager, s)
 	return "", nil

@@ -28,12 +28,12 @@ import (
 )
 
 // shared is a device with two shares.
-type shared struct{ *discoverytest.Device }
+type shared struct{ *discoverytest.FakeDevice }
 
 func (s shared) Info() device.Info {
-	info := s.Device.Info()
+	info := s.FakeDevice.Info()
 	info.Shares = 2
-	info.NewShare = func(string, string) device.Device { return nil }
+	info.NewShare = func(string, string) device.Extended { return nil }
 	return info
 }
 
@@ -66,7 +66,7 @@ func TestAPIShares(t *testing.T) {
 			require.NoError(t, err)
 			txn := db.WriteTxn(devices)
 			_, _, err = devices.Insert(txn, &tables.DRADevice{Name: "nic", Manager: types.DeviceManagerTypeMacvlan,
-				Dev: shared{&discoverytest.Device{Name: "nic", Manager: types.DeviceManagerTypeMacvlan}}})
+				Dev: shared{&discoverytest.FakeDevice{Name: "nic", Manager: types.DeviceManagerTypeMacvlan}}})
 			require.NoError(t, err)
 			txn.Commit()
 			d := New(complete(t, Params{

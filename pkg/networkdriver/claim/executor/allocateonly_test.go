@@ -25,7 +25,7 @@ import (
 
 // takeable is a NIC that a CNI plugin can take. Calling Setup on it panics, because that method is nil.
 type takeable struct {
-	device.Device
+	device.Extended
 	id    nic.Identity
 	attrs map[resourceapi.QualifiedName]resourceapi.DeviceAttribute
 	// freed is called when the device is released.

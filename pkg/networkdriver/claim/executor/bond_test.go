@@ -67,7 +67,7 @@ func TestBondIsInPlaceWhileOneMemberIs(t *testing.T) {
 	f.node.end(f.a.ID)
 	f.requireAfterRepair(podinterface.Degraded)
 	require.Empty(t, f.node.opened.Hardware)
-	require.Equal(t, [][]gatehook.Device{{{Bus: "pci", Name: "0000:04:10.0"}}}, f.node.opened.Bonds)
+	require.Equal(t, [][]gatehook.BusDevice{{{Bus: "pci", Name: "0000:04:10.0"}}}, f.node.opened.Bonds)
 	require.NoError(t, f.MaintainLease(t.Context(), f.bond()))
 	require.Contains(t, f.node.takeCalls(), "apply 192.0.2.60/24 to net1")
 

@@ -200,8 +200,8 @@ func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo fu
 }
 
 // runAhead runs the steps in a temporary network namespace, and returns until when the attach can rely on them. It
-// calls addressed once no source is left to run. The table shows its progress at once, because an attach may begin before
-// the device is back, and must know whether it has to wait for the network.
+// calls addressed once no source is left to run. The table shows its progress at once, because an attach may begin
+// before the device is back, and must know whether it has to wait for the network.
 func (e *Executor) runAhead(ctx context.Context, m *move, steps []AddressStep, addressed func()) (time.Time, error) {
 	save := func(network *types.Network) error {
 		next := m.now.With(func(r *tables.DRAAllocation) { r.Config.Joined = network })

@@ -88,14 +88,14 @@ func (e *Executor) gateOf(claim kubetypes.UID, rows []*tables.DRAAllocation, in 
 
 // hardwareOf returns the interface's attached devices, or nil if the gate hook cannot check one of them. The hook
 // cannot tell the links of a multi-port device apart.
-func hardwareOf(i podinterface.Interface) (devices []gatehook.Device) {
+func hardwareOf(i podinterface.Interface) (devices []gatehook.BusDevice) {
 	for _, m := range i.Members {
 		switch id := m.PreparedDevice.Link(); {
 		case m.Attachment == nil:
 		case id.Device == "" || id.PermMAC != "":
 			return nil
 		default:
-			devices = append(devices, gatehook.Device{Bus: id.Bus, Name: id.Device})
+			devices = append(devices, gatehook.BusDevice{Bus: id.Bus, Name: id.Device})
 		}
 	}
 	return devices

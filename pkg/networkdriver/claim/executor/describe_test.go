@@ -143,10 +143,10 @@ func TestOnlyGivenAddressesAreEndpoints(t *testing.T) {
 }
 
 // nicWithAddress is the pod's device, which had an address on the host.
-type nicWithAddress struct{ device.Device }
+type nicWithAddress struct{ device.Extended }
 
 func (n nicWithAddress) Info() device.Info {
-	info := n.Device.Info()
+	info := n.Extended.Info()
 	info.Addressing.Addresses = []nic.Address{{Local: netip.MustParseAddr("198.51.100.7"), PrefixLen: 24}}
 	return info
 }

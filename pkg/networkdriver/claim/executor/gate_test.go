@@ -95,7 +95,7 @@ func TestGateKnowsTheHardware(t *testing.T) {
 		}))
 	}
 	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
-	require.Equal(t, []gatehook.Device{{Bus: "pci", Name: "0000:03:00.1"}}, f.node.opened.Hardware)
+	require.Equal(t, []gatehook.BusDevice{{Bus: "pci", Name: "0000:03:00.1"}}, f.node.opened.Hardware)
 }
 
 // The gate is open while the devices are in the sandbox.

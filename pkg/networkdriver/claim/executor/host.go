@@ -174,7 +174,7 @@ func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation,
 	case index == 0:
 		return row, nil // The link no longer exists, and neither does anything that was stacked on it.
 	default:
-		opts.Checkpoint = func(rebound device.Device) error {
+		opts.Checkpoint = func(rebound device.Extended) error {
 			row = row.With(func(r *tables.DRAAllocation) {
 				r.PreparedDevice = rebound
 				r.IndexBeforeRebind = index
@@ -195,7 +195,7 @@ func (h *Host) Free(ctx context.Context, dev types.Device, config types.DeviceCo
 			return err
 		}
 	}
-	return device.Free(ctx, dev, config, func(restored device.Device) error { return h.Detach(ctx, "", restored) })
+	return device.Free(ctx, dev, config, func(restored device.Extended) error { return h.Detach(ctx, "", restored) })
 }
 
 // Check implements [Devices].

@@ -81,7 +81,7 @@ func TestHeldNetNSOutlastsItsPath(t *testing.T) {
 
 // rebindSpy is a device that records the options of its rebind.
 type rebindSpy struct {
-	devicetest.Device
+	devicetest.FakeDevice
 	opts device.RebindOptions
 }
 

@@ -19,8 +19,8 @@ import (
 )
 
 // supporting returns a device that supports the claim parameters.
-func supporting(parameters ...string) devicetest.Device {
-	return devicetest.Device{Description: device.Info{Traits: device.Traits{Parameters: parameters}}}
+func supporting(parameters ...string) devicetest.FakeDevice {
+	return devicetest.FakeDevice{Description: device.Info{Traits: device.Traits{Parameters: parameters}}}
 }
 
 func TestMACOfAddressReuse(t *testing.T) {
@@ -102,7 +102,7 @@ func TestOnlyOrdinaryPodKeepsMACOfVF(t *testing.T) {
 			return vm
 		},
 	}}
-	vf := devicetest.Device{Description: device.Info{VF: device.VF{PFName: "ens1f0"}}}
+	vf := devicetest.FakeDevice{Description: device.Info{VF: device.VF{PFName: "ens1f0"}}}
 	for pod, keeps := range map[kubetypes.UID]bool{"ordinary": true, "router": false, "launcher": false} {
 		row := &tables.DRAAllocation{PodUID: pod, PreparedDevice: vf}
 		require.Equal(t, keeps, e.configForSnapshot(t.Context(), row).KeepsMAC, pod)

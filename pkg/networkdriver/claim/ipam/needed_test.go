@@ -19,7 +19,7 @@ import (
 
 // routingNode is a device whose node needs what it routes through lo.
 type routingNode struct {
-	devicetest.Device
+	devicetest.FakeDevice
 	conn *rtlink.Conn
 }
 

@@ -39,19 +39,19 @@ type Manager interface {
 // Node is the machine that has the device.
 type Node interface {
 	// Attach moves a prepared device into a network namespace that stands for a pod.
-	Attach(ctx context.Context, d device.Device, cfg types.DeviceConfig) error
+	Attach(ctx context.Context, d device.Extended, cfg types.DeviceConfig) error
 	// Detach returns a device to the host and restores its interface. It is idempotent.
-	Detach(ctx context.Context, d device.Device) error
+	Detach(ctx context.Context, d device.Extended) error
 	// Send waits for the carriers of two attached devices, and sends frames in both directions until they arrive. It
 	// returns [ErrCannotSend] if it has no way to try, and so do the next two methods.
-	Send(ctx context.Context, d, peer device.Device) error
+	Send(ctx context.Context, d, peer device.Extended) error
 	// Hears reports whether a device gets frames from its peer, within a time that suits frames that must not arrive.
-	Hears(ctx context.Context, d, peer device.Device) (bool, error)
+	Hears(ctx context.Context, d, peer device.Extended) (bool, error)
 	// Overhears is Hears for the frames to an unused address, for which the device adds a MAC filter as a pod with
 	// NET_RAW can.
-	Overhears(ctx context.Context, d, peer device.Device) (bool, error)
+	Overhears(ctx context.Context, d, peer device.Extended) (bool, error)
 	// State reads a device on the host.
-	State(ctx context.Context, d device.Device) (State, error)
+	State(ctx context.Context, d device.Extended) (State, error)
 }
 
 // ErrCannotSend means that a [Node] cannot test traffic, for example without an interface.
@@ -62,20 +62,20 @@ type Suite struct {
 	Node    Node
 	Manager Manager
 	// Device is the unprepared device, as its manager published it.
-	Device device.Device
+	Device device.Extended
 	// Peer is another unprepared VF of the same PF, which receives the test frames. It may be nil.
-	Peer device.Device
+	Peer device.Extended
 	// VLAN is the VLAN ID for the features that need one. The switch receives test frames both in this VLAN and
 	// untagged.
 	VLAN int
 	// Journal, if not nil, stores each device's snapshot before the device changes. The suite calls forget after it has
 	// released the device.
-	Journal func(snapshot device.Device, cfg types.DeviceConfig) (forget func() error, err error)
+	Journal func(snapshot device.Extended, cfg types.DeviceConfig) (forget func() error, err error)
 	// NoRebind refuses the feature that rebinds the driver, because the administrator has forbidden that.
 	NoRebind bool
 	// BeginRebind, if not nil, stores the device in the form that is valid after a driver rebind, before the rebind
 	// begins.
-	BeginRebind func(ctx context.Context, next device.Device) error
+	BeginRebind func(ctx context.Context, next device.Extended) error
 }
 
 // Run tests each feature. It stops early if the context ends or a device is not restored.
@@ -108,7 +108,7 @@ func (s Suite) test(ctx context.Context, f feature) checkreport.Result {
 		r.Reason = err.Error()
 		return r
 	}
-	err := s.claim(ctx, s.Device, f, &r, &r.Timings, func(d device.Device) error {
+	err := s.claim(ctx, s.Device, f, &r, &r.Timings, func(d device.Extended) error {
 		return errors.Join(s.testFrames(ctx, d, f, &r), s.checkHealth(ctx, d, f.config))
 	})
 	if err == nil {
@@ -141,18 +141,18 @@ func (s Suite) checkApplies(f feature) error {
 }
 
 // testFrames tests the traffic of an attached device, if that is possible, and notes in r what the frames have shown.
-func (s Suite) testFrames(ctx context.Context, d device.Device, f feature, r *checkreport.Result) error {
+func (s Suite) testFrames(ctx context.Context, d device.Extended, f feature, r *checkreport.Result) error {
 	if s.Peer == nil {
 		return nil
 	}
-	withPeer := func(its feature, use func(peer device.Device) error) error {
+	withPeer := func(its feature, use func(peer device.Extended) error) error {
 		err := s.claim(ctx, s.Peer, its, r, &checkreport.Timings{}, use)
 		if _, isRefusal := errors.AsType[refusal](err); isRefusal {
 			return fmt.Errorf("the peer was refused: %v", err) // not wrapped, because the device was not refused
 		}
 		return err
 	}
-	err := withPeer(f.forPeer(), func(peer device.Device) error {
+	err := withPeer(f.forPeer(), func(peer device.Extended) error {
 		err := s.Node.Send(ctx, d, peer)
 		if err != nil {
 			return unlessUntestable(err)
@@ -175,7 +175,7 @@ func (s Suite) testFrames(ctx context.Context, d device.Device, f feature, r *ch
 		return err
 	}
 	// Two VFs would also reach each other on a card that ignores their VLAN.
-	return withPeer(feature{}, func(untagged device.Device) error {
+	return withPeer(feature{}, func(untagged device.Extended) error {
 		heard, err := s.Node.Hears(ctx, d, untagged)
 		if heard {
 			return fmt.Errorf("the device has received an untagged frame although it is in VLAN %d", f.config.VLAN())
@@ -217,8 +217,8 @@ func refusalIfUnsupported(err error) error {
 
 // claim prepares and attaches a device, calls use, and then releases the device and compares its state.
 func (s Suite) claim(
-	ctx context.Context, free device.Device, f feature, r *checkreport.Result, t *checkreport.Timings,
-	use func(device.Device) error,
+	ctx context.Context, free device.Extended, f feature, r *checkreport.Result, t *checkreport.Timings,
+	use func(device.Extended) error,
 ) (err error) {
 	before, err := s.Node.State(ctx, free)
 	if err != nil {
@@ -265,15 +265,15 @@ func (s Suite) claim(
 	return use(d)
 }
 
-func (s Suite) release(ctx context.Context, d device.Device, f feature, t *checkreport.Timings) error {
-	detach := func(d device.Device) error { return s.Node.Detach(ctx, d) }
+func (s Suite) release(ctx context.Context, d device.Extended, f feature, t *checkreport.Timings) error {
+	detach := func(d device.Extended) error { return s.Node.Detach(ctx, d) }
 	if err := timed(&t.Detach, func() error { return detach(d) }); err != nil {
 		return err
 	}
 	return timed(&t.Release, func() error {
 		if f.rebind {
 			opts := device.RebindOptions{Releasing: &f.config}
-			opts.Checkpoint = func(next device.Device) error {
+			opts.Checkpoint = func(next device.Extended) error {
 				d = next
 				if s.BeginRebind == nil {
 					return nil
@@ -290,7 +290,7 @@ func (s Suite) release(ctx context.Context, d device.Device, f feature, t *check
 }
 
 // checkHealth returns an error if the agent would keep repairing or tainting the prepared device.
-func (s Suite) checkHealth(ctx context.Context, d device.Device, cfg types.DeviceConfig) error {
+func (s Suite) checkHealth(ctx context.Context, d device.Extended, cfg types.DeviceConfig) error {
 	// A virtual switch may set a representor up only for a real pod, as the CNI plugin of such a pool does.
 	examined := cfg
 	examined.AllocateOnly = d.Info().VF.Representor != ""

@@ -37,7 +37,7 @@ type Connection interface {
 
 // Send implements [Node] for Ethernet interfaces. Each frame is addressed to the other device, so it normally stays in
 // the card.
-func (h *Host) Send(ctx context.Context, d, peer device.Device) error {
+func (h *Host) Send(ctx context.Context, d, peer device.Extended) error {
 	timeout := sendTimeout
 	if d.Info().VF.Representor != "" {
 		timeout = linkTimeout
@@ -49,12 +49,12 @@ func (h *Host) Send(ctx context.Context, d, peer device.Device) error {
 }
 
 // Hears implements [Node].
-func (h *Host) Hears(ctx context.Context, d, peer device.Device) (bool, error) {
+func (h *Host) Hears(ctx context.Context, d, peer device.Extended) (bool, error) {
 	return h.hears(ctx, d, peer, nil)
 }
 
 // Overhears implements [Node].
-func (h *Host) Overhears(ctx context.Context, d, peer device.Device) (bool, error) {
+func (h *Host) Overhears(ctx context.Context, d, peer device.Extended) (bool, error) {
 	if d.Info().VF.Representor != "" { // The administrator's switch may flood the frames for an unknown address.
 		return false, ErrCannotSend
 	}
@@ -63,7 +63,7 @@ func (h *Host) Overhears(ctx context.Context, d, peer device.Device) (bool, erro
 	return h.hears(ctx, d, peer, unused)
 }
 
-func (h *Host) hears(ctx context.Context, d, peer device.Device, filter net.HardwareAddr) (bool, error) {
+func (h *Host) hears(ctx context.Context, d, peer device.Extended, filter net.HardwareAddr) (bool, error) {
 	err := h.send(ctx, peer, d, filter, hearTimeout)
 	if errors.Is(err, errNoFrame) {
 		return false, ctx.Err()
@@ -74,7 +74,8 @@ func (h *Host) hears(ctx context.Context, d, peer device.Device, filter net.Hard
 var errNoFrame = errors.New("no frame")
 
 // send sends frames until one arrives. For filter, see [Kernel].
-func (h *Host) send(ctx context.Context, from, to device.Device, filter net.HardwareAddr, timeout time.Duration) error {
+func (h *Host) send(ctx context.Context, from, to device.Extended, filter net.HardwareAddr, timeout time.Duration,
+) error {
 	if err := h.checkCanSend(from, to); err != nil {
 		return err
 	}
@@ -113,7 +114,7 @@ func (h *Host) send(ctx context.Context, from, to device.Device, filter net.Hard
 }
 
 // runningLink returns the interface of an attached device if that can send.
-func runningLink(pod *nic.Place, d device.Device) (*netlink.LinkAttrs, error) {
+func runningLink(pod *nic.Place, d device.Extended) (*netlink.LinkAttrs, error) {
 	const running = unix.IFF_LOWER_UP | unix.IFF_RUNNING
 	link, err := pod.Find(d.Link(), nil)
 	switch {
@@ -127,7 +128,7 @@ func runningLink(pod *nic.Place, d device.Device) (*netlink.LinkAttrs, error) {
 
 // checkCanSend returns [ErrCannotSend] if even a sound card would pass no frame. In switchdev mode, frames need
 // representors that are up and ports of one switch, which a CNI plugin may arrange only for a pod.
-func (h *Host) checkCanSend(from, to device.Device) error {
+func (h *Host) checkCanSend(from, to device.Extended) error {
 	if from.Link().IsZero() || to.Link().IsZero() || from.Info().LinkType == device.LinkInfiniBand {
 		return ErrCannotSend
 	}
@@ -140,7 +141,7 @@ func (h *Host) checkCanSend(from, to device.Device) error {
 	}
 	defer host.Close()
 	var switches []int
-	for _, d := range []device.Device{from, to} {
+	for _, d := range []device.Extended{from, to} {
 		representor, err := host.ByName(d.Info().VF.Representor)
 		if err != nil {
 			return err

@@ -75,7 +75,7 @@ func (h *Host) Close() error {
 }
 
 // Attach implements [Node].
-func (h *Host) Attach(ctx context.Context, d device.Device, cfg types.DeviceConfig) error {
+func (h *Host) Attach(ctx context.Context, d device.Extended, cfg types.DeviceConfig) error {
 	if d.Link().IsZero() && !cfg.RDMA {
 		return nil
 	}
@@ -87,12 +87,12 @@ func (h *Host) Attach(ctx context.Context, d device.Device, cfg types.DeviceConf
 }
 
 // Detach implements [Node].
-func (h *Host) Detach(ctx context.Context, d device.Device) error {
+func (h *Host) Detach(ctx context.Context, d device.Extended) error {
 	return h.mover.Detach(ctx, h.pod.OwnPath(), d)
 }
 
 // State implements [Node].
-func (h *Host) State(ctx context.Context, dev device.Device) (State, error) {
+func (h *Host) State(ctx context.Context, dev device.Extended) (State, error) {
 	state := State{Properties: map[string]string{}}
 	host, err := nic.OpenIn(h.kernel, h.log, nic.OwnNamespace, h.sysfs)
 	if err != nil {

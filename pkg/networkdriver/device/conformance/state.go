@@ -49,7 +49,7 @@ var errTuningDiffers = errors.New("its tuning differs")
 
 // compare returns an error that lists how the device's state differs from before, after a reset has had the time to end
 // and udev to name the device. It only notes tuning in r, because the agent publishes such a device again.
-func (s Suite) compare(ctx context.Context, d device.Device, before State, r *checkreport.Result) error {
+func (s Suite) compare(ctx context.Context, d device.Extended, before State, r *checkreport.Result) error {
 	err := eventually(ctx, nicdriver.Timeout, func() error {
 		after, err := s.Node.State(ctx, d)
 		if err != nil {

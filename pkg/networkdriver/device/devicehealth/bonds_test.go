@@ -30,7 +30,7 @@ func TestBondMembers(t *testing.T) {
 		for i, name := range []string{"a", "b"} {
 			_, _, err := w.allocations.Insert(txn, &tables.DRAAllocation{
 				DeviceName: name, Pool: "pool", Manager: types.DeviceManagerTypeSRIOV, ClaimUID: "claim", PodUID: "pod",
-				PreparedDevice: &discoverytest.Device{Name: name},
+				PreparedDevice: &discoverytest.FakeDevice{Name: name},
 				Attachment:     &types.Attachment{IfName: name, IfIndex: 1 + i},
 				Config:         types.DeviceConfig{Bond: &types.Bond{Mode: types.BondActiveBackup}, BondMember: i},
 			})

@@ -22,7 +22,7 @@ import (
 
 func lacpMember(name, netns string, index int) *tables.DRAAllocation {
 	return &tables.DRAAllocation{
-		DeviceName: name, PreparedDevice: &discoverytest.Device{Name: name},
+		DeviceName: name, PreparedDevice: &discoverytest.FakeDevice{Name: name},
 		Attachment: &types.Attachment{NetNS: netns, IfIndex: index},
 		Config:     types.DeviceConfig{Bond: &types.Bond{Mode: types.Bond8023AD}},
 	}

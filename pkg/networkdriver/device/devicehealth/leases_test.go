@@ -24,7 +24,7 @@ func TestBondWithoutLeaseIsUnhealthy(t *testing.T) {
 		for i, name := range []string{"a", "b"} {
 			_, _, err := w.allocations.Insert(txn, &tables.DRAAllocation{
 				DeviceName: name, Pool: "pool", Manager: types.DeviceManagerTypeSRIOV, ClaimUID: "claim", PodUID: "pod",
-				PreparedDevice: &discoverytest.Device{Name: name}, Attachment: &types.Attachment{IfIndex: 1 + i},
+				PreparedDevice: &discoverytest.FakeDevice{Name: name}, Attachment: &types.Attachment{IfIndex: 1 + i},
 				Config: types.DeviceConfig{
 					Bond: &types.Bond{}, BondMember: i, Network: "lan",
 					Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{}},

@@ -151,7 +151,7 @@ func newWorld(t *testing.T, names ...string) *world {
 func (w *world) publish(names []string, skipped ...types.Skipped) {
 	s := types.Snapshot{Skipped: skipped}
 	for _, name := range names {
-		s.Devices = append(s.Devices, &discoverytest.Device{Name: name, Manager: types.DeviceManagerTypeSRIOV})
+		s.Devices = append(s.Devices, &discoverytest.FakeDevice{Name: name, Manager: types.DeviceManagerTypeSRIOV})
 	}
 	w.inventory.Publish(types.DeviceManagerTypeSRIOV, s)
 }
@@ -161,7 +161,7 @@ func (w *world) allocate(name, rowError string) {
 	txn := w.db.WriteTxn(w.allocations)
 	_, _, err := w.allocations.Insert(txn, &tables.DRAAllocation{
 		DeviceName: name, Manager: types.DeviceManagerTypeSRIOV, Pool: "pool", ClaimNamespace: "ns", PodName: "pod", Error: rowError,
-		PreparedDevice: &discoverytest.Device{Name: name, Manager: types.DeviceManagerTypeSRIOV},
+		PreparedDevice: &discoverytest.FakeDevice{Name: name, Manager: types.DeviceManagerTypeSRIOV},
 		Attachment:     &types.Attachment{SandboxID: "s", IfName: "net1", IfIndex: 2},
 	})
 	require.NoError(w.t, err)
@@ -376,7 +376,7 @@ func TestStartWithFault(t *testing.T) {
 }
 
 // share is a claim's link on the NIC "parent".
-type share struct{ *discoverytest.Device }
+type share struct{ *discoverytest.FakeDevice }
 
 func (share) Info() device.Info { return device.Info{ShareOf: "parent"} }
 
@@ -432,7 +432,7 @@ func TestOnlyAChangedManagerIsAsked(t *testing.T) {
 			return looks
 		}
 		otherKind := func() {
-			dummy := &discoverytest.Device{Name: "b", Manager: types.DeviceManagerTypeDummy}
+			dummy := &discoverytest.FakeDevice{Name: "b", Manager: types.DeviceManagerTypeDummy}
 			txn := w.db.WriteTxn(w.allocations)
 			_, _, err := w.allocations.Insert(txn,
 				&tables.DRAAllocation{DeviceName: dummy.Name, Manager: dummy.Manager, PreparedDevice: dummy})

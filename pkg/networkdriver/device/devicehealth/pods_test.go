@@ -35,7 +35,8 @@ func TestKernel(t *testing.T) {
 	}
 	row := func(name, netns string, index int) *tables.DRAAllocation {
 		return &tables.DRAAllocation{
-			DeviceName: name, PreparedDevice: &discoverytest.Device{Name: name}, Attachment: &types.Attachment{NetNS: netns, IfIndex: index},
+			DeviceName: name, PreparedDevice: &discoverytest.FakeDevice{Name: name},
+			Attachment: &types.Attachment{NetNS: netns, IfIndex: index},
 		}
 	}
 	index := link.Attrs().Index

@@ -18,10 +18,10 @@ import (
 )
 
 // shareOfNIC is a share of the device "nic".
-type shareOfNIC struct{ *discoverytest.Device }
+type shareOfNIC struct{ *discoverytest.FakeDevice }
 
 func (s shareOfNIC) Info() device.Info {
-	info := s.Device.Info()
+	info := s.FakeDevice.Info()
 	info.ShareOf = "nic"
 	return info
 }
@@ -34,7 +34,7 @@ func TestShare(t *testing.T) {
 		txn := w.db.WriteTxn(w.allocations)
 		_, _, err := w.allocations.Insert(txn, &tables.DRAAllocation{
 			DeviceName: "nic-0", Manager: types.DeviceManagerTypeSRIOV, Pool: "pool",
-			PreparedDevice: shareOfNIC{&discoverytest.Device{Name: "nic-0", Manager: types.DeviceManagerTypeSRIOV}},
+			PreparedDevice: shareOfNIC{&discoverytest.FakeDevice{Name: "nic-0", Manager: types.DeviceManagerTypeSRIOV}},
 		})
 		require.NoError(t, err)
 		txn.Commit()
@@ -74,7 +74,8 @@ func TestNewShareDoesNotQueryOthers(t *testing.T) {
 			name := fmt.Sprint("nic-", i)
 			txn := w.db.WriteTxn(w.allocations)
 			_, _, err := w.allocations.Insert(txn,
-				&tables.DRAAllocation{DeviceName: name, PreparedDevice: shareOfNIC{&discoverytest.Device{Name: name}}})
+				&tables.DRAAllocation{DeviceName: name,
+					PreparedDevice: shareOfNIC{&discoverytest.FakeDevice{Name: name}}})
 			require.NoError(t, err)
 			txn.Commit()
 			time.Sleep(2 * batchDelay)
@@ -96,7 +97,8 @@ func TestMissingNameIsNoFaultOfAWorkingShare(t *testing.T) {
 		for name, failure := range map[string]string{"nic-0": "", "nic-1": "there is no such interface"} {
 			_, _, err := w.allocations.Insert(txn, &tables.DRAAllocation{
 				DeviceName: name, Manager: types.DeviceManagerTypeSRIOV, Pool: "pool", Error: failure,
-				PreparedDevice: shareOfNIC{&discoverytest.Device{Name: name, Manager: types.DeviceManagerTypeSRIOV}},
+				PreparedDevice: shareOfNIC{&discoverytest.FakeDevice{Name: name,
+					Manager: types.DeviceManagerTypeSRIOV}},
 			})
 			require.NoError(t, err)
 		}

@@ -69,8 +69,8 @@ func (f fixture) free(pool, device string) {
 
 func snap(devs ...types.Device) types.Snapshot { return types.Snapshot{Devices: devs} }
 
-func dev(name, kernel string) *discoverytest.Device {
-	return &discoverytest.Device{Name: name, Kernel: kernel}
+func dev(name, kernel string) *discoverytest.FakeDevice {
+	return &discoverytest.FakeDevice{Name: name, Kernel: kernel}
 }
 
 func TestPublishReplacesOwnRowsOnly(t *testing.T) {
@@ -234,12 +234,12 @@ func TestMerge(t *testing.T) {
 }
 
 // linked is a device with a link.
-type linked struct{ *discoverytest.Device }
+type linked struct{ *discoverytest.FakeDevice }
 
 func (l linked) Link() nic.Identity { return nic.PCI("0000:03:00.1") }
 
 func (l linked) Merge(prepared types.Device) types.Device {
-	return linked{l.Device.Merge(prepared).(*discoverytest.Device)}
+	return linked{l.FakeDevice.Merge(prepared).(*discoverytest.FakeDevice)}
 }
 
 // A device whose link has just returned from a pod keeps its name until the next snapshot, which then takes precedence.

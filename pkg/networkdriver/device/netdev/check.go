@@ -21,7 +21,7 @@ func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	errs := make([]error, len(devices))
 	view := sync.OnceValues(m.quickView) // read once for all NICs of a pod, because the runtime is waiting
 	for i, p := range devices {
-		if d, ok := p.Device.(*Device); ok {
+		if d, ok := p.Device.(*NIC); ok {
 			errs[i] = d.checkUnusedByNode(ctx, view)
 		} else if b, ok := p.Device.(*boundNIC); ok {
 			errs[i] = m.binder().CheckBound(b.snapshot.Addr)
@@ -30,7 +30,7 @@ func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	return errs
 }
 
-func (d *Device) checkUnusedByNode(ctx context.Context, view func() (*hostnet.View, error)) error {
+func (d *NIC) checkUnusedByNode(ctx context.Context, view func() (*hostnet.View, error)) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (m *Manager) quickView() (*hostnet.View, error) {
 }
 
 // refuse repeats the checks of the scan, because the node may have started to use the NIC since then.
-func (d *Device) refuse(link netlink.Link, readHost func() (*hostnet.View, error)) error {
+func (d *NIC) refuse(link netlink.Link, readHost func() (*hostnet.View, error)) error {
 	c, err := d.manager.sysfs.card(d.Addr)
 	if err != nil {
 		return err

@@ -17,8 +17,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 )
 
-// Device is a physical NIC. It is immutable once published. Its JSON form is stored in the claim status record.
-type Device struct {
+// NIC is a physical NIC. It is immutable once published. Its JSON form is stored in the claim status record.
+type NIC struct {
 	// Addr is the PCI address, which identifies the device.
 	Addr string `json:"pciAddr"`
 	// KernelIfaceName is the interface name on the host; MTU is in bytes, and MAC in colon notation.
@@ -47,7 +47,7 @@ type Device struct {
 	altNames []string
 
 	id      nic.Identity
-	rdma    rdma.Device
+	rdma    rdma.IBDevice
 	manager *Manager
 	// linkType and rdmaOnly have the same meaning as in [card].
 	linkType device.LinkType
@@ -81,8 +81,8 @@ var traits = device.Traits{
 	ExtraAttributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{"virtual": {BoolValue: new(false)}},
 }
 
-// Info implements [device.Device].
-func (d *Device) Info() device.Info {
+// Info implements [device.Extended].
+func (d *NIC) Info() device.Info {
 	info := device.Info{
 		Traits: traits, Name: d.name(), KernelIfName: d.KernelIfaceName, MTU: d.MTU, MAC: d.MAC, LinkSpeed: d.LinkSpeed,
 		PolicyRouted: d.PolicyRouted, RDMAName: d.rdma.Name, OwnerKey: d.ownerKey(),
@@ -104,31 +104,31 @@ func (d *Device) Info() device.Info {
 	return info
 }
 
-// These methods of [device.Device] follow from Info and Encode.
+// These methods of [device.Extended] follow from Info and Encode.
 
-func (d *Device) IfName() string                        { return d.name() }
-func (d *Device) KernelIfName() string                  { return d.KernelIfaceName }
-func (d *Device) Attrs() types.Attributes               { return d.Info().Attributes() }
-func (d *Device) Validate(cfg types.DeviceConfig) error { return d.Info().Validate(cfg) }
-func (d *Device) MarshalJSON() ([]byte, error)          { return d.Encode(device.ClaimStatus) }
+func (d *NIC) IfName() string                        { return d.name() }
+func (d *NIC) KernelIfName() string                  { return d.KernelIfaceName }
+func (d *NIC) Attrs() types.Attributes               { return d.Info().Attributes() }
+func (d *NIC) Validate(cfg types.DeviceConfig) error { return d.Info().Validate(cfg) }
+func (d *NIC) MarshalJSON() ([]byte, error)          { return d.Encode(device.ClaimStatus) }
 
-func (d *Device) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return d.Info().Match(f) }
+func (d *NIC) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return d.Info().Match(f) }
 
-func (d *Device) currentRDMADevice() rdma.Device {
+func (d *NIC) currentRDMADevice() rdma.IBDevice {
 	if d.rdma.Name == "" {
 		return d.rdma
 	}
 	return device.CurrentRDMADevice(d.manager.rdma, d.Addr, d.rdma)
 }
 
-func (d *Device) name() string { return device.PCIName(d.Addr) }
+func (d *NIC) name() string { return device.PCIName(d.Addr) }
 
-func (d *Device) ownerKey() string { return d.id.Key() }
+func (d *NIC) ownerKey() string { return d.id.Key() }
 
-func (d *Device) hasLink() bool { return !d.rdmaOnly && !d.isPrebound() }
+func (d *NIC) hasLink() bool { return !d.rdmaOnly && !d.isPrebound() }
 
 // Link returns how to recognize the NIC's interface in any network namespace.
-func (d *Device) Link() nic.Identity {
+func (d *NIC) Link() nic.Identity {
 	if !d.hasLink() {
 		return nic.Identity{}
 	}
@@ -140,7 +140,7 @@ func (d *Device) Link() nic.Identity {
 }
 
 // currentIdentity returns the interface's current identity, without its permanent MAC address.
-func (d *Device) currentIdentity() nic.Identity {
+func (d *NIC) currentIdentity() nic.Identity {
 	if d.Vendor == virtioVendor {
 		return d.manager.sysfs.virtioID(d.Addr, d.id)
 	}
@@ -148,7 +148,7 @@ func (d *Device) currentIdentity() nic.Identity {
 }
 
 // HostState returns the state that the NIC's interface is restored to on the host.
-func (d *Device) HostState() nic.State {
+func (d *NIC) HostState() nic.State {
 	if d.Original == nil {
 		return nic.State{}
 	}
@@ -157,26 +157,26 @@ func (d *Device) HostState() nic.State {
 	return state
 }
 
-// Exposure implements [device.Device].
-func (d *Device) Exposure(types.DeviceConfig) (types.Exposure, error) {
+// Exposure implements [device.Extended].
+func (d *NIC) Exposure(types.DeviceConfig) (types.Exposure, error) {
 	nodes, err := d.manager.rdma.DeviceFiles(cmp.Or(d.currentRDMADevice(), d.rdma), d.Addr)
 	return types.Exposure{Address: d.Addr, Nodes: nodes}, err
 }
 
-// Merge implements [device.Device]. The published attributes of a prepared device stay as they were when the
+// Merge implements [device.Extended]. The published attributes of a prepared device stay as they were when the
 // scheduler allocated it.
-func (d *Device) Merge(prepared types.Device) types.Device {
+func (d *NIC) Merge(prepared types.Device) types.Device {
 	if bound, ok := prepared.(*boundNIC); ok {
 		prepared = bound.snapshot
 	}
-	p, ok := prepared.(*Device)
+	p, ok := prepared.(*NIC)
 	if !ok || p.Addr != d.Addr {
 		return d
 	}
 	return d.withAttributesOf(p)
 }
 
-func (d *Device) withAttributesOf(prepared *Device) *Device {
+func (d *NIC) withAttributesOf(prepared *NIC) *NIC {
 	merged := *prepared
 	merged.Original = nil
 	merged.manager = d.manager

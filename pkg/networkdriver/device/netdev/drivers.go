@@ -19,18 +19,20 @@ import (
 
 // drivers tracks the driver changes of the node's NICs. Successive managers share one.
 type drivers struct {
-	*vfio.Node
-	originals vfio.Originals[Device]
+	*vfio.NodeState
+	originals vfio.Originals[NIC]
 }
 
-func newDrivers(bindings *vfio.Node) *drivers { return &drivers{Node: cmp.Or(bindings, &vfio.Node{})} }
+func newDrivers(bindings *vfio.NodeState) *drivers {
+	return &drivers{NodeState: cmp.Or(bindings, &vfio.NodeState{})}
+}
 
 func (m *Manager) binder() vfio.Binder {
-	return vfio.Binder{Node: m.drivers.Node, Bus: m.bus, Log: m.log, Noun: "NIC"}
+	return vfio.Binder{NodeState: m.drivers.NodeState, Bus: m.bus, Log: m.log, Noun: "NIC"}
 }
 
 // pciDriver returns the original driver of the PCI function. A virtio NIC's interface has another driver.
-func (d *Device) pciDriver() string {
+func (d *NIC) pciDriver() string {
 	if d.Vendor == virtioVendor {
 		return virtioDriver
 	}
@@ -38,13 +40,13 @@ func (d *Device) pciDriver() string {
 }
 
 // needsItsDriver reports whether the agent or a privileged pod has unbound a prepared NIC's kernel driver.
-func (d *Device) needsItsDriver() bool {
+func (d *NIC) needsItsDriver() bool {
 	return d.manager.drivers.originals.Of(d.Addr) != nil ||
 		d.Original.Own != nil && d.manager.binder().HasLost(d.Addr, d.pciDriver())
 }
 
 // forNewInterface is [device.Info.ForNewInterface].
-func (d *Device) forNewInterface() device.Device {
+func (d *NIC) forNewInterface() device.Extended {
 	if d.Original == nil || d.Original.PermMAC == "" || !d.needsItsDriver() {
 		return nil
 	}
@@ -55,7 +57,7 @@ func (d *Device) forNewInterface() device.Device {
 }
 
 // isInstalled reports whether the PCI address still has a card of the same model.
-func (d *Device) isInstalled() (bool, error) {
+func (d *NIC) isInstalled() (bool, error) {
 	now, err := d.manager.sysfs.function(d.Addr)
 	if errors.Is(err, fs.ErrNotExist) { // The NIC is gone, unless sysfs is.
 		_, err = os.Stat(filepath.Dir(d.manager.sysfs.dir(d.Addr)))
@@ -64,7 +66,7 @@ func (d *Device) isInstalled() (bool, error) {
 }
 
 // restoreWithDriver binds the original driver again, and gives the new interface the state of the old one.
-func (d *Device) restoreWithDriver(ctx context.Context, restoreLink device.RestoreLink) error {
+func (d *NIC) restoreWithDriver(ctx context.Context, restoreLink device.RestoreLink) error {
 	if isInstalled, err := d.isInstalled(); !isInstalled {
 		return err
 	}

@@ -22,9 +22,9 @@ type journalData struct {
 	SoftRDMA string `json:"softRDMA,omitempty"`
 }
 
-// Encode implements [device.Device].
-func (d *Device) Encode(to device.Store) ([]byte, error) {
-	type fields Device // without the MarshalJSON method
+// Encode implements [device.Extended].
+func (d *NIC) Encode(to device.Store) ([]byte, error) {
+	type fields NIC // without the MarshalJSON method
 	if to == device.ClaimStatus {
 		return json.Marshal((*fields)(d))
 	}
@@ -43,7 +43,7 @@ func (d *Device) Encode(to device.Store) ([]byte, error) {
 }
 
 // withJournalData returns the device with the data that only the journal stores.
-func (d *Device) withJournalData(data []byte) (types.Device, error) {
+func (d *NIC) withJournalData(data []byte) (types.Device, error) {
 	var n journalData
 	if err := json.Unmarshal(data, &n); err != nil {
 		return nil, fmt.Errorf("decode NIC: %w", err)
@@ -60,7 +60,7 @@ func (d *Device) withJournalData(data []byte) (types.Device, error) {
 	original.Own = n.Own
 	complete.isBindable = n.Bindable
 	if n.SoftRDMA != "" {
-		complete.rdma = rdma.Device{Name: n.SoftRDMA, Soft: true}
+		complete.rdma = rdma.IBDevice{Name: n.SoftRDMA, Soft: true}
 		if err := complete.rdma.Check(); err != nil {
 			return nil, fmt.Errorf("decode NIC: softRDMA: %w", err)
 		}
@@ -79,13 +79,13 @@ func (m *Manager) Decode(data []byte, from device.Store) (types.Device, error) {
 	if json.Unmarshal(data, &bound) == nil && bound.Snapshot != nil {
 		return m.decodeBound(bound, from)
 	}
-	return device.Decode(data, from, m.decodeRecord, (*Device).withJournalData)
+	return device.Decode(data, from, m.decodeRecord, (*NIC).withJournalData)
 }
 
 // decodeRecord tolerates unknown fields, because a newer agent may have written the record. It prefers what the kernel
 // reports to the record, unless the device is gone.
-func (m *Manager) decodeRecord(data []byte) (*Device, error) {
-	d := &Device{}
+func (m *Manager) decodeRecord(data []byte) (*NIC, error) {
+	d := &NIC{}
 	if err := json.Unmarshal(data, d); err != nil {
 		return nil, fmt.Errorf("decode NIC: %w", err)
 	}
@@ -121,7 +121,7 @@ func (m *Manager) decodeRecord(data []byte) (*Device, error) {
 }
 
 // check validates the fields of a decoded device. The error names the field.
-func (d *Device) check() error {
+func (d *NIC) check() error {
 	switch {
 	case !nic.IsPCIAddr(d.Addr):
 		return fmt.Errorf("pciAddr: %.64q is not a PCI address such as 0000:03:00.0", d.Addr)

@@ -38,7 +38,7 @@ func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) (
 				faults[i] = []types.Fault{{Cause: types.CauseDriverGone, Of: types.OfVF, Message: err.Error()}}
 			}
 		}
-		d, ok := p.Device.(*Device)
+		d, ok := p.Device.(*NIC)
 		if !ok || !d.hasLink() {
 			continue
 		}

@@ -25,7 +25,7 @@ type config struct {
 }
 
 // Kind returns the kind for physical NICs.
-func Kind(managers *netmanager.Host, bindings *vfio.Node) device.Kind {
+func Kind(managers *netmanager.Host, bindings *vfio.NodeState) device.Kind {
 	return device.NewKind(Type,
 		func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *config {
 			if all.Netdev == nil || !all.Netdev.Enabled {

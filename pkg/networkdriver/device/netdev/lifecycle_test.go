@@ -29,7 +29,7 @@ type node struct {
 	*Manager
 	*netlink.Handle
 	path string
-	nic  *Device
+	nic  *NIC
 }
 
 func newNode(t *testing.T) *node {
@@ -140,7 +140,7 @@ func TestLife(t *testing.T) {
 	require.NoError(t, err)
 	restored, err := devicetest.From(n.Decode(data, device.Journal))
 	require.NoError(t, err)
-	restored.(*Device).id = n.nic.id
+	restored.(*NIC).id = n.nic.id
 	require.Equal(t, prepared, restored)
 	again, err := devicetest.From(restored.Setup(t.Context(), cfg))
 	require.NoError(t, err)
@@ -169,7 +169,7 @@ func TestRecordHasNoAddresses(t *testing.T) {
 	require.NotContains(t, string(data), "10.1.2.5")
 	restored, err := devicetest.From(n.Decode(data, device.ClaimStatus))
 	require.NoError(t, err)
-	require.Nil(t, restored.(*Device).Original.Own)
+	require.Nil(t, restored.(*NIC).Original.Own)
 }
 
 func TestRestoreRefuses(t *testing.T) {
@@ -208,7 +208,7 @@ func FuzzDecode(f *testing.F) {
 		require.NotContains(t, dev.Info().Name, "/")
 		require.NoError(t, dev.HostState().Validate())
 		require.NotEmpty(t, dev.Link().Device)
-		if noted, err := dev.(*Device).withJournalData(data); err == nil {
+		if noted, err := dev.(*NIC).withJournalData(data); err == nil {
 			require.NoError(t, device.InfoOf(noted).Addressing.Validate())
 		}
 	})

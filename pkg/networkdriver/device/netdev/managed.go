@@ -22,7 +22,7 @@ const leaseWait, leasePoll = 20 * time.Second, 250 * time.Millisecond
 
 // awaitAddress gives a network manager time to configure a NIC without an address, as after a boot. The NIC may be meant
 // to have none, so the end of that time is no error.
-func (d *Device) awaitAddress(ctx context.Context) error {
+func (d *NIC) awaitAddress(ctx context.Context) error {
 	host, link, err := d.onHost()
 	if err != nil {
 		return err

@@ -111,14 +111,14 @@ func (h *host) manager(c *config) *Manager {
 }
 
 // scan returns the devices and the reasons for skipped devices, both by name.
-func (h *host) scan(m *Manager) (devices map[string]*Device, skipped map[string]string) {
+func (h *host) scan(m *Manager) (devices map[string]*NIC, skipped map[string]string) {
 	h.tb.Helper()
 	s, err := m.scan()
 	require.NoError(h.tb, err)
-	devices = map[string]*Device{}
+	devices = map[string]*NIC{}
 	skipped = map[string]string{}
 	for _, d := range s.Devices {
-		devices[device.InfoOf(d).Name] = d.(*Device)
+		devices[device.InfoOf(d).Name] = d.(*NIC)
 	}
 	for _, d := range s.Skipped {
 		skipped[d.Device] = d.Reason
@@ -251,7 +251,7 @@ func TestAlternativeNames(t *testing.T) {
 }
 
 func TestMatch(t *testing.T) {
-	d := &Device{Addr: "0000:03:00.0", KernelIfaceName: "ens1f0", Vendor: "0x8086", DeviceID: "0x10c9", Driver: "igb"}
+	d := &NIC{Addr: "0000:03:00.0", KernelIfaceName: "ens1f0", Vendor: "0x8086", DeviceID: "0x10c9", Driver: "igb"}
 	type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
 	for _, f := range []filter{
 		{}, {DeviceManagers: []string{"netdev"}}, {IfNames: []string{"x", "ens1f0"}}, {PciAddrs: []string{"0000:03:00.0"}},
@@ -270,7 +270,7 @@ func TestMatch(t *testing.T) {
 
 // A physical NIC cannot be confined to a VLAN.
 func TestValidate(t *testing.T) {
-	d := &Device{Addr: "0000:03:00.0"}
+	d := &NIC{Addr: "0000:03:00.0"}
 	five := 5
 	for want, cfg := range map[string]types.DeviceConfig{
 		"vlan: a physical NIC does not support this parameter":                        {Vlan: &five},

@@ -65,7 +65,7 @@ func (m *Manager) linkConfigs(host *nic.Place) linkconfig.Host {
 }
 
 // removeHops implements [device.Info.RemoveHops].
-func (d *Device) removeHops() error {
+func (d *NIC) removeHops() error {
 	if d.Original == nil || d.Original.Own == nil || !d.Original.Own.config().HasHops() {
 		return nil
 	}

@@ -132,7 +132,7 @@ func (h *realHost) awaitAddresses() {
 	}, time.Minute, 5*time.Millisecond)
 }
 
-func (h *realHost) nic() *Device {
+func (h *realHost) nic() *NIC {
 	c, err := h.sysfs.card("0000:03:00.0")
 	require.NoError(h.t, err)
 	d := h.device(c)
@@ -158,22 +158,22 @@ func (h *realHost) lend(cfg types.DeviceConfig, edit func(*Own), inPod func()) {
 	h.release(stored, pod, cfg)
 }
 
-func (h *realHost) prepareAndStore(found *Device, cfg types.DeviceConfig, edit func(*Own)) device.Device {
+func (h *realHost) prepareAndStore(found *NIC, cfg types.DeviceConfig, edit func(*Own)) device.Extended {
 	t := h.t
 	prepared, err := devicetest.From(found.Setup(t.Context(), cfg))
 	require.NoError(t, err)
 	if edit != nil {
-		edit(prepared.(*Device).Original.Own)
+		edit(prepared.(*NIC).Original.Own)
 	}
 	data, err := prepared.Encode(device.Journal)
 	require.NoError(t, err)
 	stored, err := devicetest.From(h.Decode(data, device.Journal))
 	require.NoError(t, err)
-	stored.(*Device).id = found.id
+	stored.(*NIC).id = found.id
 	return stored
 }
 
-func (h *realHost) release(stored device.Device, pod string, cfg types.DeviceConfig) {
+func (h *realHost) release(stored device.Extended, pod string, cfg types.DeviceConfig) {
 	t := h.t
 	ctx := h.t.Context()
 	require.NoError(t, h.mover.Detach(ctx, pod, stored))
@@ -466,7 +466,7 @@ func TestDamagedConfig(t *testing.T) {
 	h := newRealHost(t)
 	prepared, err := devicetest.From(h.nic().Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
-	own := prepared.(*Device).Original.Own
+	own := prepared.(*NIC).Original.Own
 	own.Config.Sysctls["ipv4/../all/forwarding"] = "1"
 	data, err := json.Marshal(own)
 	require.NoError(t, err)

@@ -16,8 +16,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// Remember implements [device.Device].
-func (d *Device) Remember(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
+// Remember implements [device.Extended].
+func (d *NIC) Remember(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	if d.Original == nil { // the scan may have run before the NIC's last pod terminated
 		now := *d
 		now.id = d.currentIdentity()
@@ -35,7 +35,7 @@ func (d *Device) Remember(ctx context.Context, cfg types.DeviceConfig) (types.De
 		}
 	}
 	if err == nil {
-		var found *Device
+		var found *NIC
 		found, err = d.snapshot(ctx, cfg)
 		if err == nil {
 			return found, nil
@@ -44,8 +44,8 @@ func (d *Device) Remember(ctx context.Context, cfg types.DeviceConfig) (types.De
 	return nil, fmt.Errorf("set up NIC %s: %w", d.Addr, err)
 }
 
-// Setup implements [device.Device]. It takes ownership of the NIC, and takes it out of the host's multipath routes.
-func (d *Device) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
+// Setup implements [device.Extended]. It takes ownership of the NIC, and takes it out of the host's multipath routes.
+func (d *NIC) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	if err := d.Validate(cfg); err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (d *Device) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Devic
 	}
 	first, err := d.manager.owners.Take(d.ownerKey(), d.name())
 	if err == nil {
-		var prepared *Device
+		var prepared *NIC
 		prepared, err = d.snapshot(ctx, cfg)
 		if err == nil {
 			err = prepared.removeHops()
@@ -75,7 +75,7 @@ func (d *Device) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Devic
 
 // snapshot returns the device with the NIC's state on the host. It changes nothing but an ambiguous RDMA name. It keeps
 // an existing snapshot, because the NIC may be in a pod or may have just returned from one.
-func (d *Device) snapshot(ctx context.Context, cfg types.DeviceConfig) (*Device, error) {
+func (d *NIC) snapshot(ctx context.Context, cfg types.DeviceConfig) (*NIC, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -137,7 +137,7 @@ func (d *Device) snapshot(ctx context.Context, cfg types.DeviceConfig) (*Device,
 }
 
 // snapshotRDMAOnly returns a NIC without an interface as prepared. Such a NIC has no state that a pod could change.
-func (d *Device) snapshotRDMAOnly() (*Device, error) {
+func (d *NIC) snapshotRDMAOnly() (*NIC, error) {
 	c, err := d.manager.sysfs.card(d.Addr)
 	if err != nil {
 		return nil, err
@@ -158,7 +158,7 @@ func (d *Device) snapshotRDMAOnly() (*Device, error) {
 }
 
 // onHost returns the NIC's interface on the host, or nil if it is not there. The caller closes the host handle.
-func (d *Device) onHost() (*nic.Place, netlink.Link, error) {
+func (d *NIC) onHost() (*nic.Place, netlink.Link, error) {
 	host, err := d.manager.open()
 	if err != nil {
 		return nil, nil, err

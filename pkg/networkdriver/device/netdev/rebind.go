@@ -14,7 +14,7 @@ import (
 
 // beforeRebind returns the device without its permanent MAC address. The NIC of a virtual machine may be a VF, which
 // gets a new permanent address each time its driver starts.
-func (d *Device) beforeRebind() *Device {
+func (d *NIC) beforeRebind() *NIC {
 	next := *d
 	original := *d.Original
 	next.Original = &original
@@ -22,9 +22,9 @@ func (d *Device) beforeRebind() *Device {
 	return &next
 }
 
-// Rebind implements [device.Device]. For a virtio NIC, it rebinds the driver of the PCI function, because the agent
+// Rebind implements [device.Extended]. For a virtio NIC, it rebinds the driver of the PCI function, because the agent
 // mounts only the PCI bus.
-func (d *Device) Rebind(ctx context.Context, opts device.RebindOptions) error {
+func (d *NIC) Rebind(ctx context.Context, opts device.RebindOptions) error {
 	if opts.Checkpoint != nil {
 		d = d.beforeRebind()
 		if err := opts.Checkpoint(d); err != nil {
@@ -37,7 +37,7 @@ func (d *Device) Rebind(ctx context.Context, opts device.RebindOptions) error {
 	return nil
 }
 
-func (d *Device) rebind(ctx context.Context, resume bool) error {
+func (d *NIC) rebind(ctx context.Context, resume bool) error {
 	if !resume {
 		if err := d.checkCanRebind(); err != nil {
 			return err
@@ -52,7 +52,7 @@ func (d *Device) rebind(ctx context.Context, resume bool) error {
 
 // checkCanRebind returns why the NIC's driver must not be rebound now. It ignores connections, because anyone on the L2
 // segment can cause a connection.
-func (d *Device) checkCanRebind() error {
+func (d *NIC) checkCanRebind() error {
 	host, link, err := d.onHost()
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func (d *Device) checkCanRebind() error {
 }
 
 // awaitInterface waits until the driver has created the interface and udev has named it.
-func (d *Device) awaitInterface(ctx context.Context) error {
+func (d *NIC) awaitInterface(ctx context.Context) error {
 	name := func() (string, error) {
 		host, link, err := d.onHost()
 		if err != nil {

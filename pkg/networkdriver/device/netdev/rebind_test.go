@@ -29,8 +29,8 @@ func TestRebindSparesTheNodesNetwork(t *testing.T) {
 	route := &netlink.Route{LinkIndex: n.link(t, "rail0").Attrs().Index, Gw: net.IPv4(10, 1, 2, 4)}
 	for _, route.Protocol = range []netlink.RouteProtocol{unix.RTPROT_RA, unix.RTPROT_DHCP} {
 		require.NoError(t, n.RouteReplace(route))
-		require.NoError(t, prepared.(*Device).checkCanRebind(), "a tenant's router would keep it from everyone")
-		require.Error(t, prepared.(*Device).checkUnusedByNode(t.Context(), n.quickView))
+		require.NoError(t, prepared.(*NIC).checkCanRebind(), "a tenant's router would keep it from everyone")
+		require.Error(t, prepared.(*NIC).checkUnusedByNode(t.Context(), n.quickView))
 	}
 	route.Protocol = unix.RTPROT_STATIC
 	require.NoError(t, n.RouteReplace(route))

@@ -13,12 +13,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/tuning"
 )
 
-// Free implements [device.Device]. It restores the configuration of a NIC that has returned to the host.
-func (d *Device) Free(ctx context.Context, cfg types.DeviceConfig) error {
+// Free implements [device.Extended]. It restores the configuration of a NIC that has returned to the host.
+func (d *NIC) Free(ctx context.Context, cfg types.DeviceConfig) error {
 	return d.freeWith(ctx, cfg, nil)
 }
 
-func (d *Device) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLink device.RestoreLink) error {
+func (d *NIC) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLink device.RestoreLink) error {
 	if d.Original == nil {
 		return nil
 	}
@@ -46,7 +46,7 @@ func (d *Device) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLi
 	return nil
 }
 
-func (d *Device) restore(ctx context.Context, cfg types.DeviceConfig) error {
+func (d *NIC) restore(ctx context.Context, cfg types.DeviceConfig) error {
 	log := d.manager.log.With("device", d.name(), "interface", d.Original.Link.Name)
 	host, link, err := d.onHost()
 	if err != nil {
@@ -76,7 +76,7 @@ func (d *Device) restore(ctx context.Context, cfg types.DeviceConfig) error {
 }
 
 // readSettings implements [tuning.Leftover.Read].
-func (d *Device) readSettings() (nic.Settings, error) {
+func (d *NIC) readSettings() (nic.Settings, error) {
 	if isInstalled, err := d.isInstalled(); !isInstalled && err == nil {
 		return nil, tuning.ErrGone
 	}

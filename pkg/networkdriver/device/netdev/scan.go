@@ -52,7 +52,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 }
 
 // skipReason returns why the NIC is not published, or "". It also completes dev with the data of its interface.
-func (m *Manager) skipReason(c card, dev *Device, links []netlink.Link, view *hostnet.View) string {
+func (m *Manager) skipReason(c card, dev *NIC, links []netlink.Link, view *hostnet.View) string {
 	if c.rdmaOnly {
 		return refuseWithVFs(c)
 	}
@@ -177,8 +177,8 @@ func (m *Manager) virtual(links []netlink.Link) (skipped []types.Skipped) {
 }
 
 // device returns an unprepared device with everything that is known without the card's interface.
-func (m *Manager) device(c card) *Device {
-	d := &Device{Addr: c.addr, Vendor: c.vendor, DeviceID: c.deviceID, Driver: c.driver, id: c.id, manager: m}
+func (m *Manager) device(c card) *NIC {
+	d := &NIC{Addr: c.addr, Vendor: c.vendor, DeviceID: c.deviceID, Driver: c.driver, id: c.id, manager: m}
 	d.linkType = c.linkType
 	d.rdmaOnly = c.rdmaOnly
 	d.LinkSpeed = m.speeds.Observe(c.addr, 0)
@@ -189,7 +189,7 @@ func (m *Manager) device(c card) *Device {
 }
 
 // describe adds the data of the NIC's interface on the host.
-func (m *Manager) describe(d *Device, link netlink.Link) {
+func (m *Manager) describe(d *NIC, link netlink.Link) {
 	state := nic.Read(link)
 	d.KernelIfaceName = state.Name
 	d.MTU = state.MTU

@@ -21,7 +21,7 @@ func TestNICIsReleasedWithoutItsTuning(t *testing.T) {
 	for reports, cfg := range []types.DeviceConfig{{KeepsSettings: true}, {}} {
 		prepared, err := n.nic.Setup(t.Context(), cfg)
 		require.NoError(t, err)
-		prepared.(*Device).Original.Own.Settings[nic.Channels] = []uint32{4096, 4096, 0, 0} // The veth refuses so many.
+		prepared.(*NIC).Original.Own.Settings[nic.Channels] = []uint32{4096, 4096, 0, 0} // The veth refuses so many.
 		require.NoError(t, prepared.Free(t.Context(), cfg))
 		problems, _ := leftovers.Problems()
 		require.Len(t, problems, reports)

@@ -22,7 +22,7 @@ import (
 type boundNIC struct {
 	device.Defaults
 	// snapshot is the NIC as it was found. If the NIC was on vfio-pci already, its Original is empty.
-	snapshot *Device
+	snapshot *NIC
 	vfioState
 }
 
@@ -36,7 +36,7 @@ type vfioState struct {
 	NoOverride bool `json:"noOverride,omitempty"`
 }
 
-func newBoundNIC(snapshot *Device, state vfioState) *boundNIC {
+func newBoundNIC(snapshot *NIC, state vfioState) *boundNIC {
 	snapshot = snapshot.beforeRebind()
 	snapshot.isBindable = true
 	if snapshot.Vendor == virtioVendor { // Another NIC can take the virtio device's number, which is the owner's key.
@@ -46,7 +46,7 @@ func newBoundNIC(snapshot *Device, state vfioState) *boundNIC {
 }
 
 // snapshotForVFIO checks that the claim may have the NIC on vfio-pci, and changes nothing.
-func (d *Device) snapshotForVFIO(ctx context.Context, cfg types.DeviceConfig) (*boundNIC, error) {
+func (d *NIC) snapshotForVFIO(ctx context.Context, cfg types.DeviceConfig) (*boundNIC, error) {
 	m := d.manager
 	if !m.allowsVFIO(d) {
 		err := problem.Errorf("driver: its pool does not allow %s for physical NICs", cfg.Driver).
@@ -70,7 +70,7 @@ func (d *Device) snapshotForVFIO(ctx context.Context, cfg types.DeviceConfig) (*
 }
 
 // hostIndex returns the index of the NIC's interface on the host, or 0.
-func (d *Device) hostIndex() int {
+func (d *NIC) hostIndex() int {
 	host, link, err := d.onHost()
 	if err != nil {
 		return 0
@@ -99,7 +99,7 @@ func (m *Manager) snapshotPrebound(addr string) (*boundNIC, error) {
 	return newBoundNIC(found, vfioState{NoOverride: override == ""}), nil
 }
 
-// Info implements [device.Device].
+// Info implements [device.Extended].
 func (b *boundNIC) Info() device.Info {
 	published := b.snapshot.withAttributesOf(b.snapshot)
 	info := published.Info()
@@ -116,7 +116,7 @@ func (b *boundNIC) Info() device.Info {
 	return info
 }
 
-// These methods of [device.Device] follow from Info and Encode.
+// These methods of [device.Extended] follow from Info and Encode.
 
 func (b *boundNIC) IfName() string                        { return b.snapshot.name() }
 func (b *boundNIC) KernelIfName() string                  { return b.snapshot.KernelIfaceName }
@@ -128,15 +128,15 @@ func (b *boundNIC) HostState() nic.State                  { return nic.State{} }
 
 func (b *boundNIC) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return b.Info().Match(f) }
 
-// Remember implements [device.Device].
+// Remember implements [device.Extended].
 func (b *boundNIC) Remember(context.Context, types.DeviceConfig) (types.Device, error) {
 	return b, nil
 }
 
-// Merge implements [device.Device]. No scan returns this type.
+// Merge implements [device.Extended]. No scan returns this type.
 func (b *boundNIC) Merge(types.Device) types.Device { return b }
 
-// Setup implements [device.Device]. If the driver cannot be bound, Free cleans up.
+// Setup implements [device.Extended]. If the driver cannot be bound, Free cleans up.
 func (b *boundNIC) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	if err := b.Validate(cfg); err != nil {
 		return nil, err
@@ -177,7 +177,7 @@ func (b *boundNIC) bind(ctx context.Context) (_ *boundNIC, err error) {
 	return bound, err
 }
 
-func (d *Device) unbindForVFIO(ctx context.Context) error {
+func (d *NIC) unbindForVFIO(ctx context.Context) error {
 	driver, err := d.manager.bus.Driver(d.Addr)
 	if err == nil && driver != "" {
 		err = d.checkCanUnbind()
@@ -194,7 +194,7 @@ func (d *Device) unbindForVFIO(ctx context.Context) error {
 	return d.manager.binder().UnbindFor(ctx, d.Addr, v2alpha1.DriverVFIO)
 }
 
-// Exposure implements [device.Device].
+// Exposure implements [device.Extended].
 func (b *boundNIC) Exposure(cfg types.DeviceConfig) (types.Exposure, error) {
 	d := b.snapshot
 	e := types.Exposure{Address: d.Addr, Nodes: vfio.Files(*d.iommuGroup), IOMMUGroup: d.iommuGroup}
@@ -204,7 +204,7 @@ func (b *boundNIC) Exposure(cfg types.DeviceConfig) (types.Exposure, error) {
 	return e, nil
 }
 
-// Free implements [device.Device].
+// Free implements [device.Extended].
 func (b *boundNIC) Free(ctx context.Context, cfg types.DeviceConfig) error {
 	return b.freeWith(ctx, cfg, nil)
 }

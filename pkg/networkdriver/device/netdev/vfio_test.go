@@ -213,7 +213,7 @@ func TestPreboundNICWithKernelDriver(t *testing.T) {
 type bindableHost struct {
 	*realHost
 	sysfs *host
-	free  *Device
+	free  *NIC
 }
 
 func newBindableHost(t *testing.T) *bindableHost {
@@ -242,9 +242,9 @@ func (h *bindableHost) allowWrites(count int) {
 		ip("link delete rail0"))
 }
 
-func (h *bindableHost) release(d device.Device) error {
+func (h *bindableHost) release(d device.Extended) error {
 	return device.Free(h.t.Context(), d, types.DeviceConfig{},
-		func(d device.Device) error { return h.mover.Detach(h.t.Context(), "", d) })
+		func(d device.Extended) error { return h.mover.Detach(h.t.Context(), "", d) })
 }
 
 func (h *bindableHost) requireAsFound() {
@@ -321,12 +321,12 @@ func TestClaimOutlastsAllowVFIO(t *testing.T) {
 }
 
 // UnboundNIC returns a prepared NIC with a permanent MAC address, whose pod has unbound its driver.
-func UnboundNIC(t *testing.T) device.Device {
+func UnboundNIC(t *testing.T) device.Extended {
 	h := newBindableHost(t)
 	h.allowWrites(2)
 	prepared, err := devicetest.From(h.free.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
-	prepared.(*Device).Original.PermMAC = "02:00:00:00:00:01"
+	prepared.(*NIC).Original.PermMAC = "02:00:00:00:00:01"
 	require.Nil(t, device.InfoOf(prepared).ForNewInterface())
 
 	require.NoError(t, h.binder().UnbindFor(t.Context(), nicAddr, v2alpha1.DriverVFIO))

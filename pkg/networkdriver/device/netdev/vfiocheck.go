@@ -25,12 +25,12 @@ import (
 // This file decides which NICs a pod may get through vfio-pci.
 
 // isPrebound reports whether the node itself has bound the NIC to vfio-pci.
-func (d *Device) isPrebound() bool { return d.Driver == v2alpha1.DriverVFIO }
+func (d *NIC) isPrebound() bool { return d.Driver == v2alpha1.DriverVFIO }
 
-func (m *Manager) allowsVFIO(d *Device) bool { return device.PoolOf(d.Info(), m.pools()).AllowVFIO }
+func (m *Manager) allowsVFIO(d *NIC) bool { return device.PoolOf(d.Info(), m.pools()).AllowVFIO }
 
 // checkConfig refuses a configuration that does not fit the driver that the NIC has or is going to get.
-func (d *Device) checkConfig(cfg types.DeviceConfig) error {
+func (d *NIC) checkConfig(cfg types.DeviceConfig) error {
 	switch {
 	case cfg.Vhost && cfg.Driver == "":
 		return problem.Errorf("vhost: a physical NIC supports it only with a userspace driver").
@@ -114,7 +114,7 @@ func (m *Manager) owns(addr string) bool {
 }
 
 // scanLinkless returns a network controller without an interface as a device, or why it is not published.
-func (m *Manager) scanLinkless(addr string) (_ *Device, reason string) {
+func (m *Manager) scanLinkless(addr string) (_ *NIC, reason string) {
 	c, err := m.sysfs.function(addr)
 	if err != nil {
 		return nil, m.sysfs.whyNoCard(addr)
@@ -137,7 +137,7 @@ func (m *Manager) scanLinkless(addr string) (_ *Device, reason string) {
 }
 
 // checkCanUnbind repeats the checks of the scan just before the node loses the interface.
-func (d *Device) checkCanUnbind() error {
+func (d *NIC) checkCanUnbind() error {
 	host, link, err := d.onHost()
 	if err != nil {
 		return err

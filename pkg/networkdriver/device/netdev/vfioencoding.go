@@ -19,12 +19,12 @@ import (
 type boundRecord struct {
 	Addr       string `json:"pciAddr"`
 	IOMMUGroup *int64 `json:"iommuGroup"`
-	// Snapshot is an encoded [Device].
+	// Snapshot is an encoded [NIC].
 	Snapshot json.RawMessage `json:"beforeVFIO"`
 	vfioState
 }
 
-// Encode implements [device.Device].
+// Encode implements [device.Extended].
 func (b *boundNIC) Encode(to device.Store) ([]byte, error) {
 	snapshot, err := b.snapshot.Encode(to)
 	if err != nil {
@@ -38,15 +38,15 @@ func (b *boundNIC) Encode(to device.Store) ([]byte, error) {
 }
 
 func (m *Manager) decodeBound(record boundRecord, from device.Store) (types.Device, error) {
-	decode := func([]byte) (*Device, error) { return m.decodeSnapshot(record, from) }
-	decoded, err := device.Decode(record.Snapshot, from, decode, (*Device).withJournalData)
+	decode := func([]byte) (*NIC, error) { return m.decodeSnapshot(record, from) }
+	decoded, err := device.Decode(record.Snapshot, from, decode, (*NIC).withJournalData)
 	if err != nil {
 		return nil, fmt.Errorf("decode NIC: beforeVFIO: %w", err)
 	}
 	if from == device.ClaimStatus {
 		record.vfioState = vfioState{}
 	}
-	snapshot, _ := decoded.(*Device)
+	snapshot, _ := decoded.(*NIC)
 	b := newBoundNIC(snapshot, record.vfioState)
 	m.drivers.AddMinors(snapshot.Addr, b.Minors)
 	if from != device.ClaimStatus || m.drivers.originals.Of(snapshot.Addr) == nil {
@@ -57,8 +57,8 @@ func (m *Manager) decodeBound(record boundRecord, from device.Store) (types.Devi
 
 // decodeSnapshot takes the original driver from the record, because sysfs does not show it. That is safe, because the
 // kernel binds only a driver that matches the NIC.
-func (m *Manager) decodeSnapshot(record boundRecord, from device.Store) (*Device, error) {
-	d := &Device{manager: m, id: nic.PCI(record.Addr), iommuGroup: record.IOMMUGroup}
+func (m *Manager) decodeSnapshot(record boundRecord, from device.Store) (*NIC, error) {
+	d := &NIC{manager: m, id: nic.PCI(record.Addr), iommuGroup: record.IOMMUGroup}
 	if err := json.Unmarshal(record.Snapshot, d); err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (m *Manager) decodeSnapshot(record boundRecord, from device.Store) (*Device
 	return d, nil
 }
 
-func (m *Manager) checkBoundByAgent(d *Device) error {
+func (m *Manager) checkBoundByAgent(d *NIC) error {
 	if _, err := m.sysfs.card(d.Addr); errors.Is(err, errVF) {
 		return err
 	}

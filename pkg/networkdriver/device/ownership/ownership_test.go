@@ -17,12 +17,12 @@ import (
 
 // owned is a device with a NIC.
 type owned struct {
-	device.Device
+	device.Extended
 	key string
 }
 
 func (o owned) Info() device.Info {
-	info := o.Device.Info()
+	info := o.Extended.Info()
 	info.OwnerKey = o.key
 	return info
 }
@@ -38,7 +38,8 @@ func TestReclaim(t *testing.T) {
 	require.NoError(t, err)
 
 	nics.Reclaim(slog.New(slog.DiscardHandler), []types.Device{
-		&discoverytest.Device{Name: "dummy0"}, owned{&discoverytest.Device{Name: "0000-03-10-0"}, "pci-0000:03:10.0"},
+		&discoverytest.FakeDevice{Name: "dummy0"},
+		owned{&discoverytest.FakeDevice{Name: "0000-03-10-0"}, "pci-0000:03:10.0"},
 	}, []string{"0000-03-10-6"})
 
 	keys, err := nics.Owned(Program)

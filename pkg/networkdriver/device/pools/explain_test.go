@@ -24,7 +24,7 @@ func typicalNode() NodeState {
 	}}
 	add := func(i device.Info) {
 		node.Devices = append(node.Devices,
-			&tables.DRADevice{Name: i.Name, Manager: i.Manager, Dev: devicetest.Device{Description: i}})
+			&tables.DRADevice{Name: i.Name, Manager: i.Manager, Dev: devicetest.FakeDevice{Description: i}})
 	}
 	for n := range 4 {
 		pf := n / 2
@@ -77,7 +77,7 @@ func TestExplainListsPhysicalNICs(t *testing.T) {
 	for _, name := range []string{"eth2", "eth1"} {
 		info := device.Info{Traits: device.Traits{Manager: "netdev"}, Name: name, KernelIfName: name}
 		node.Devices = append(node.Devices,
-			&tables.DRADevice{Name: name, Manager: info.Manager, Dev: devicetest.Device{Description: info}})
+			&tables.DRADevice{Name: name, Manager: info.Manager, Dev: devicetest.FakeDevice{Description: info}})
 	}
 	wrong := pool("p", &filter{DeviceManagers: []string{"netdev"}, IfNames: []string{"eth9"}})
 	require.Contains(t, Explain([]v2alpha1.CiliumNetworkDriverDevicePoolConfig{wrong}, node)["p"], "(candidates: eth1, eth2)")

@@ -39,15 +39,15 @@ func TestClaimWaitsWhileAPodListsIt(t *testing.T) {
 }
 
 // threeLinks is a parent with three shares.
-type threeLinks struct{ device.Device }
+type threeLinks struct{ device.Extended }
 
 func (threeLinks) Info() device.Info {
-	return device.Info{Name: "lan", Shares: 3, NewShare: func(string, string) device.Device { return nil }}
+	return device.Info{Name: "lan", Shares: 3, NewShare: func(string, string) device.Extended { return nil }}
 }
 
 func TestSharesUnderAnotherNameAreNotPublished(t *testing.T) {
 	parent := &tables.DRADevice{
-		Name: "lan", Manager: types.DeviceManagerTypeMacvlan, Dev: threeLinks{&discoverytest.Device{Name: "lan"}},
+		Name: "lan", Manager: types.DeviceManagerTypeMacvlan, Dev: threeLinks{&discoverytest.FakeDevice{Name: "lan"}},
 	}
 	for name, c := range map[string]struct {
 		held []Allocation

@@ -18,17 +18,17 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-type rdmaVF struct{ device.Device }
+type rdmaVF struct{ device.Extended }
 
 func (v rdmaVF) Attrs() types.Attributes { return v.Info().Attributes() }
 
 func (v rdmaVF) Info() device.Info {
-	info := v.Device.Info()
+	info := v.Extended.Info()
 	info.RDMAName = "mlx5_2"
 	return info
 }
 
-func newVF(addr string) types.Device { return &sriov.Device{Addr: addr, PFName: "ens1"} }
+func newVF(addr string) types.Device { return &sriov.VFDevice{Addr: addr, PFName: "ens1"} }
 
 // After a restart, the agent knows no RDMA device of a VF that is bound to vfio-pci.
 func TestHeldVFTakesNoAttributeFromItsPF(t *testing.T) {

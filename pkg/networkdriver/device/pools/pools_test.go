@@ -22,7 +22,7 @@ import (
 
 const testNode = "worker-node-1"
 
-func rows(devs ...*discoverytest.Device) []*tables.DRADevice {
+func rows(devs ...*discoverytest.FakeDevice) []*tables.DRADevice {
 	var rows []*tables.DRADevice
 	for _, d := range devs {
 		rows = append(rows, &tables.DRADevice{Name: d.Name, Manager: d.Manager, Dev: d})
@@ -30,8 +30,8 @@ func rows(devs ...*discoverytest.Device) []*tables.DRADevice {
 	return rows
 }
 
-func dummy(name string) *discoverytest.Device {
-	return &discoverytest.Device{Name: name, Kernel: name, Manager: types.DeviceManagerTypeDummy}
+func dummy(name string) *discoverytest.FakeDevice {
+	return &discoverytest.FakeDevice{Name: name, Kernel: name, Manager: types.DeviceManagerTypeDummy}
 }
 
 func pool(name string, filter *v2alpha1.CiliumNetworkDriverDeviceFilter) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
@@ -50,7 +50,7 @@ func names(a Assignment) map[string][]string {
 
 // TestPFs has the PFs of each pool's devices, once and in order, and none of devices that have no PF.
 func TestPFs(t *testing.T) {
-	vf := func(n int, pf string) *discoverytest.Device {
+	vf := func(n int, pf string) *discoverytest.FakeDevice {
 		d := discoverytest.VF(n)
 		d.PFName = pf
 		return d
@@ -132,7 +132,7 @@ func TestAssign(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			var devs []*discoverytest.Device
+			var devs []*discoverytest.FakeDevice
 			for _, name := range tt.devices {
 				devs = append(devs, dummy(name))
 			}
@@ -160,7 +160,7 @@ func TestOf(t *testing.T) {
 }
 
 func TestSlicesSplit(t *testing.T) {
-	var devs []*discoverytest.Device
+	var devs []*discoverytest.FakeDevice
 	for i := range 300 {
 		devs = append(devs, dummy(fmt.Sprintf("dummy%03d", i)))
 	}
@@ -327,7 +327,7 @@ func TestSlicesBadPool(t *testing.T) {
 }
 
 func BenchmarkBuild(b *testing.B) {
-	var devs []*discoverytest.Device
+	var devs []*discoverytest.FakeDevice
 	var allocations []*tables.DRAAllocation
 	for i := range 4096 {
 		d := discoverytest.VF(i)

@@ -50,7 +50,7 @@ func (h bridgeHost) scan() types.Snapshot {
 }
 
 // claim returns the device and the configuration of pod n, whose address is 10.0.0.n.
-func (h bridgeHost) claim(n int, parameters string) (device.Device, types.DeviceConfig) {
+func (h bridgeHost) claim(n int, parameters string) (device.Extended, types.DeviceConfig) {
 	cfg, err := types.ParseDeviceConfig(
 		fmt.Appendf(nil, `{%s "podIfName": "net1", "addresses": ["10.0.0.%d/24"]}`, parameters, n))
 	require.NoError(h.t, err)
@@ -58,7 +58,7 @@ func (h bridgeHost) claim(n int, parameters string) (device.Device, types.Device
 	return device.InfoOf(h.scan().Devices[0]).NewShare(name, name), cfg
 }
 
-func (h bridgeHost) start(dev device.Device, cfg types.DeviceConfig) *pod {
+func (h bridgeHost) start(dev device.Extended, cfg types.DeviceConfig) *pod {
 	h.t.Helper()
 	dev, err := devicetest.From(dev.Setup(h.t.Context(), cfg))
 	require.NoError(h.t, err)

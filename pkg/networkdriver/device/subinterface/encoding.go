@@ -34,7 +34,7 @@ type record struct {
 	RDMA sharedRDMA `json:"rdma,omitzero"`
 }
 
-// Encode implements [device.Device].
+// Encode implements [device.Extended].
 func (l *link) Encode(to device.Store) ([]byte, error) {
 	r := record{Name: l.name, Of: l.of, Owner: l.owner, IfIndex: l.index, MTU: l.mtu, MAC: l.mac}
 	if to != device.ClaimStatus {

@@ -31,7 +31,7 @@ type hardware struct {
 // sharedRDMA is the RDMA device of a parent. It stays on the host, and a pod reaches it with the addresses of its own
 // subinterface, for which the kernel adds GIDs.
 type sharedRDMA struct {
-	rdma.Device
+	rdma.IBDevice
 	PCIAddr string `json:"pciAddr"`
 }
 
@@ -77,7 +77,7 @@ func (k kernel) pciAddressOf(ifName string) string {
 	return ""
 }
 
-// Remember implements [device.Device]. A subinterface has no earlier state. It keeps the parent's RDMA device only if
+// Remember implements [device.Extended]. A subinterface has no earlier state. It keeps the parent's RDMA device only if
 // the claim uses it.
 func (l *link) Remember(_ context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	if !cfg.RDMA {
@@ -94,9 +94,9 @@ func (l *link) Remember(_ context.Context, cfg types.DeviceConfig) (types.Device
 	return l, nil
 }
 
-// Exposure implements [device.Device]. Containers get the device files of the parent's RDMA device.
+// Exposure implements [device.Extended]. Containers get the device files of the parent's RDMA device.
 func (l *link) Exposure(types.DeviceConfig) (types.Exposure, error) {
-	nodes, err := rdma.Sysfs(l.kernel.sysfs).DeviceFiles(l.rdma.Device, l.rdma.PCIAddr)
+	nodes, err := rdma.Sysfs(l.kernel.sysfs).DeviceFiles(l.rdma.IBDevice, l.rdma.PCIAddr)
 	return types.Exposure{Address: l.rdma.PCIAddr, Nodes: nodes}, err
 }
 

@@ -67,7 +67,7 @@ func (h *host) names() []string {
 	return names
 }
 
-func (h *host) share(mode, name, owner string) device.Device {
+func (h *host) share(mode, name, owner string) device.Extended {
 	kind := types.DeviceManagerType(h.k.kind)
 	p := &parent{kernel: h.k, manager: kind, Parent: Parent{IfName: "nic0", Mode: mode, Links: 9}, mtu: 1500}
 	return p.newShare(p.Info().Name+"-"+name, owner)

@@ -65,7 +65,7 @@ var (
 	macvlanParameters = device.InterfaceParameters("mac", "rdma", "vlan")
 )
 
-// Info implements [device.Device].
+// Info implements [device.Extended].
 func (l *link) Info() device.Info {
 	return device.Info{
 		Traits: traitsOf(l.manager), Name: l.name, KernelIfName: hostName(l.name), ShareOf: l.of, RDMAName: l.rdma.Name,
@@ -74,7 +74,7 @@ func (l *link) Info() device.Info {
 	}
 }
 
-// These methods of [device.Device] follow from Info and Encode.
+// These methods of [device.Extended] follow from Info and Encode.
 
 func (l *link) IfName() string                        { return l.name }
 func (l *link) KernelIfName() string                  { return hostName(l.name) }
@@ -101,9 +101,9 @@ func (l *link) HostState() nic.State {
 	return nic.State{Name: hostName(l.name), MAC: l.mac}
 }
 
-func (l *link) limits() devicefit.Device {
+func (l *link) limits() devicefit.Facts {
 	// For a VLAN on the default parent, Setup compares the MTU with that of the trunk.
-	d := devicefit.Device{NIC: l.parentName(), VLANsHaveOwnMTU: l.followsDefaultRoute()}
+	d := devicefit.Facts{NIC: l.parentName(), VLANsHaveOwnMTU: l.followsDefaultRoute()}
 	if l.placement != nil {
 		d.Mode = l.placement.Mode
 	}
@@ -129,10 +129,10 @@ func (l *link) parentName() string {
 	return l.placement.Parent
 }
 
-// Merge implements [device.Device]. A scan never returns a subinterface.
+// Merge implements [device.Extended]. A scan never returns a subinterface.
 func (l *link) Merge(types.Device) types.Device { return l }
 
-// Setup implements [device.Device]. It creates the subinterface, even if an earlier one was destroyed with a pod's
+// Setup implements [device.Extended]. It creates the subinterface, even if an earlier one was destroyed with a pod's
 // network namespace. It replaces a subinterface that an interrupted Setup left behind.
 func (l *link) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	return l.prepare(ctx, cfg, func(ctx context.Context, h *nic.Place, p path) (location, error) {
@@ -160,7 +160,7 @@ func (l *link) prepare(ctx context.Context, cfg types.DeviceConfig, create creat
 	return &created, nil
 }
 
-// Free implements [device.Device].
+// Free implements [device.Extended].
 func (l *link) Free(ctx context.Context, cfg types.DeviceConfig) error {
 	if err := l.kernel.remove(ctx, l, cfg.VLAN()); err != nil {
 		return fmt.Errorf("remove %s link %s: %w", l.manager, l.name, err)

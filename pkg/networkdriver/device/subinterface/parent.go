@@ -39,7 +39,7 @@ type parent struct {
 	isBelowNodeNIC bool
 }
 
-// Info implements [device.Device]. It has no link, because the parent itself never moves.
+// Info implements [device.Extended]. It has no link, because the parent itself never moves.
 func (p *parent) Info() device.Info {
 	info := device.Info{
 		Traits: traitsOf(p.manager), Name: p.name(), KernelIfName: p.kernelName, AltNames: p.altNames, MTU: p.mtu,
@@ -62,7 +62,7 @@ func (p *parent) Info() device.Info {
 	return info
 }
 
-// These methods of [device.Device] follow from Info and Encode.
+// These methods of [device.Extended] follow from Info and Encode.
 
 func (p *parent) IfName() string                        { return p.name() }
 func (p *parent) KernelIfName() string                  { return p.kernelName }
@@ -76,7 +76,7 @@ func (p *parent) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool { retur
 
 func (p *parent) name() string { return nameOf(p.manager, p.Parent.IfName) }
 
-func (p *parent) newShare(name, owner string) device.Device {
+func (p *parent) newShare(name, owner string) device.Extended {
 	l := &link{
 		kernel: p.kernel, manager: p.manager, name: name, of: p.name(), owner: hash("alias of " + owner),
 		placement: &placement{p.Parent.IfName, p.Mode}, mtu: p.mtu, rdma: p.hardware.rdma,
@@ -92,23 +92,23 @@ func (p *parent) newShare(name, owner string) device.Device {
 
 func (l *link) hasOwnMAC() bool { return devicekind.Of(l.manager).HasOwnMAC }
 
-// Remember implements [device.Device].
+// Remember implements [device.Extended].
 func (p *parent) Remember(context.Context, types.DeviceConfig) (types.Device, error) { return p, nil }
 
-// Setup implements [device.Device]. It always fails, because only shares are prepared.
+// Setup implements [device.Extended]. It always fails, because only shares are prepared.
 func (p *parent) Setup(_ context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	return nil, p.Validate(cfg)
 }
 
-// Free implements [device.Device]. It always fails, like Setup.
+// Free implements [device.Extended]. It always fails, like Setup.
 func (p *parent) Free(_ context.Context, cfg types.DeviceConfig) error {
 	return p.Validate(cfg)
 }
 
-// Merge implements [device.Device].
+// Merge implements [device.Extended].
 func (p *parent) Merge(types.Device) types.Device { return p }
 
-// Encode implements [device.Device]. The result is only displayed, never decoded.
+// Encode implements [device.Extended]. The result is only displayed, never decoded.
 func (p *parent) Encode(device.Store) ([]byte, error) {
 	return json.Marshal(map[string]any{"name": p.name(), "parent": p.Parent.IfName, "mode": p.Mode, "links": p.Links})
 }

@@ -60,8 +60,8 @@ type vfRemover interface {
 	RemoveVFs(ctx context.Context, pf string) error
 }
 
-// node is one run of the cleanup.
-type node struct {
+// nodeCleanup is one run of the cleanup.
+type nodeCleanup struct {
 	Params
 	journal  *journal.Journal
 	managers []device.Manager
@@ -108,13 +108,13 @@ func Run(ctx context.Context, p Params) error {
 	return n.removeFiles()
 }
 
-func newNode(p Params) (*node, error) {
+func newNode(p Params) (*nodeCleanup, error) {
 	db := statedb.New()
 	table, err := journal.NewTable(db)
 	if err != nil {
 		return nil, fmt.Errorf("create the journal's table: %w", err)
 	}
-	n := &node{Params: p, journal: journal.New(journal.Params{
+	n := &nodeCleanup{Params: p, journal: journal.New(journal.Params{
 		Logger: p.Logger, DB: db, Table: table, Dir: p.JournalDir, Backup: p.JournalBackupDir, BootID: p.BootID,
 	})}
 	for _, kind := range p.Kinds {
@@ -133,11 +133,11 @@ func newNode(p Params) (*node, error) {
 	return n, nil
 }
 
-func (n *node) isJournaled(name string) bool {
+func (n *nodeCleanup) isJournaled(name string) bool {
 	return slices.ContainsFunc(n.journal.Entries(), func(e *journal.Entry) bool { return e.Name == name })
 }
 
-func (n *node) removeVFs(ctx context.Context) (err error) {
+func (n *nodeCleanup) removeVFs(ctx context.Context) (err error) {
 	for _, manager := range n.managers {
 		if remover, ok := manager.(vfRemover); ok {
 			for _, pf := range n.RemoveVFs {

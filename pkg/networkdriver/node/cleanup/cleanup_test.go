@@ -127,7 +127,7 @@ func (n *testNode) leaveDevice() {
 	}, true))
 }
 
-func (n *testNode) newAgent() *node {
+func (n *testNode) newAgent() *nodeCleanup {
 	agent, err := newNode(n.params)
 	require.NoError(n, err)
 	return agent

@@ -20,7 +20,7 @@ import (
 const restoreTimeout = time.Minute
 
 // readJournal returns the devices of the journal, and an error for each entry that it cannot use.
-func (n *node) readJournal() (rows []*tables.DRAAllocation, unreadable error) {
+func (n *nodeCleanup) readJournal() (rows []*tables.DRAAllocation, unreadable error) {
 	managers := map[types.DeviceManagerType]device.Manager{}
 	for _, manager := range n.managers {
 		managers[manager.Type()] = manager
@@ -43,7 +43,7 @@ func (n *node) readJournal() (rows []*tables.DRAAllocation, unreadable error) {
 }
 
 // restoreDevices tries every device. The journal keeps those that fail.
-func (n *node) restoreDevices(ctx context.Context, rows []*tables.DRAAllocation) error {
+func (n *nodeCleanup) restoreDevices(ctx context.Context, rows []*tables.DRAAllocation) error {
 	renames, err := n.journal.PendingRenames()
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (n *node) restoreDevices(ctx context.Context, rows []*tables.DRAAllocation)
 	return errors.Join(err, n.restoreNames(ctx))
 }
 
-func (n *node) restoreDevice(ctx context.Context, row *tables.DRAAllocation) error {
+func (n *nodeCleanup) restoreDevice(ctx context.Context, row *tables.DRAAllocation) error {
 	ctx, cancel := context.WithTimeout(ctx, restoreTimeout)
 	defer cancel()
 	err := n.host.ReleaseAbandoned(ctx, row, n.journal.Uncommit)
@@ -70,7 +70,7 @@ func (n *node) restoreDevice(ctx context.Context, row *tables.DRAAllocation) err
 }
 
 // restoreNames renames the interfaces whose names were taken when they returned, possibly by each other.
-func (n *node) restoreNames(ctx context.Context) error {
+func (n *nodeCleanup) restoreNames(ctx context.Context) error {
 	if err := n.host.Repair(ctx); err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ import (
 const ownHookDir = "cilium-network-driver"
 
 // removeFiles removes the files that the driver recognizes as its own, and its directories if they are empty then.
-func (n *node) removeFiles() error {
+func (n *nodeCleanup) removeFiles() error {
 	err := errors.Join(n.NetManagers.RemoveFiles(), n.removeGateHook())
 	for _, name := range n.DriverNames {
 		pluginDir := dra.PluginDir(n.KubeletRootDir, name)
@@ -38,7 +38,7 @@ func (n *node) removeFiles() error {
 	return n.removeJournal()
 }
 
-func (n *node) removeGateHook() error {
+func (n *nodeCleanup) removeGateHook() error {
 	if n.GateHookPath == "" {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (n *node) removeGateHook() error {
 	return nil
 }
 
-func (n *node) removeJournal() error {
+func (n *nodeCleanup) removeJournal() error {
 	n.Owners.Reclaim(n.Logger, nil, nil)
 	err := n.removeIfEmpty(string(n.Owners.Dir))
 	for _, subdir := range n.JournalSubdirs {
@@ -65,7 +65,7 @@ func (n *node) removeJournal() error {
 }
 
 // removeIfEmpty reports a directory that stays, because it has other programs' files or is a mount point.
-func (n *node) removeIfEmpty(dir string) error {
+func (n *nodeCleanup) removeIfEmpty(dir string) error {
 	switch err := unix.Rmdir(dir); {
 	case errors.Is(err, unix.ENOTEMPTY), errors.Is(err, unix.EBUSY):
 		n.Logger.Warn("A directory stays", "directory", dir, "reason", err)

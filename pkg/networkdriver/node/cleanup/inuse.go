@@ -21,7 +21,7 @@ import (
 )
 
 // checkNoAgent also finds Cilium's own network driver, which has the same name and no journal.
-func (n *node) checkNoAgent() error {
+func (n *nodeCleanup) checkNoAgent() error {
 	const fix = "uninstall or disable the driver first"
 	for _, dir := range []string{n.JournalDir, n.JournalBackupDir} {
 		if dir != "" && journal.IsLocked(dir) {
@@ -38,7 +38,7 @@ func (n *node) checkNoAgent() error {
 
 // checkNoPod names each device that a pod holds. A device without an interface, such as a VF on vfio-pci, counts as
 // held while its pod has a process.
-func (n *node) checkNoPod(ctx context.Context, rows []*tables.DRAAllocation) error {
+func (n *nodeCleanup) checkNoPod(ctx context.Context, rows []*tables.DRAAllocation) error {
 	cgroups, err := readCgroups(n.Proc)
 	if err != nil {
 		return err

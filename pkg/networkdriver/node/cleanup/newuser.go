@@ -19,7 +19,7 @@ import (
 
 // checkNoNewUser names each device that the node or a program has begun to use since its pod ended. The cleanup can run
 // any time later, and restoring such a device would take it from that user.
-func (n *node) checkNoNewUser(rows []*tables.DRAAllocation) error {
+func (n *nodeCleanup) checkNoNewUser(rows []*tables.DRAAllocation) error {
 	host, err := nic.OpenOwn(n.Logger, n.Sysfs)
 	if err != nil {
 		return err

@@ -26,7 +26,7 @@ const rereadDelay = 5 * time.Second
 type merger struct {
 	// config is valid and has its defaults.
 	config *v2alpha1.CiliumNetworkDriverNodeConfig
-	node   wishes.Node
+	node   wishes.NodeFacts
 	// scanned is the revision of the device managers' reports at which the names were resolved.
 	scanned statedb.Revision
 	// reread is closed when the names must be resolved again. It may be nil.
@@ -54,7 +54,7 @@ func (c *Controller) newMerger(config *v2alpha1.CiliumNetworkDriverNodeConfig) (
 // refresh merges the wishes again if what they depend on has changed, and reports whether it has. It adds the channels
 // that signal a change of the allocations to the watch set.
 func (c *Controller) refresh(m *merger, watch *statedb.WatchSet) bool {
-	var now wishes.Node
+	var now wishes.NodeFacts
 	wasRestored := m.isRestored
 	m.isRestored = c.Phases.Has(phase.Restored)
 	if !m.isRestored {

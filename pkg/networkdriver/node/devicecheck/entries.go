@@ -29,7 +29,7 @@ type entries struct {
 }
 
 // save implements [conformance.Suite.Journal].
-func (e *entries) save(snapshot device.Device, cfg types.DeviceConfig) (forget func() error, err error) {
+func (e *entries) save(snapshot device.Extended, cfg types.DeviceConfig) (forget func() error, err error) {
 	info := snapshot.Info()
 	row := &tables.DRAAllocation{
 		DeviceName: info.Name, Manager: info.Manager, PreparedDevice: snapshot, Pool: e.pool, Config: cfg,
@@ -46,7 +46,7 @@ func (e *entries) save(snapshot device.Device, cfg types.DeviceConfig) (forget f
 }
 
 // beginRebind implements [conformance.Suite.BeginRebind].
-func (e *entries) beginRebind(ctx context.Context, next device.Device) error {
+func (e *entries) beginRebind(ctx context.Context, next device.Extended) error {
 	row := *e.rows[next.Info().Name]
 	index, err := e.HostIndex(ctx, row.PreparedDevice)
 	if err != nil {

@@ -38,8 +38,8 @@ const (
 	ownerNamespace, ownerName = "kube-system", "cilium-dbg-check"
 )
 
-// Node is the [conformance.Node] of one check.
-type Node interface {
+// OpenedNode is the [conformance.Node] of one check.
+type OpenedNode interface {
 	conformance.Node
 	Close() error
 }
@@ -57,7 +57,7 @@ type Params struct {
 	Journal  Journal
 	// HostIndex is the method of the same name in [executor.Links].
 	HostIndex func(context.Context, types.Device) (int, error)
-	OpenNode  func() (Node, error)
+	OpenNode  func() (OpenedNode, error)
 	// NoRebind is [conformance.Suite.NoRebind].
 	NoRebind bool
 	// Unpublish replaces the list of devices that are kept out of ResourceSlices.

@@ -41,22 +41,24 @@ type card struct {
 func (*card) Type() types.DeviceManagerType                   { return types.DeviceManagerTypeSRIOV }
 func (*card) Run(context.Context, func(types.Snapshot)) error { return nil }
 func (*card) Close() error                                    { return nil }
-func (c *card) Detach(_ context.Context, d device.Device) error {
+func (c *card) Detach(_ context.Context, d device.Extended) error {
 	return c.step("detach", d.Info().Name)
 }
 
-func (c *card) Attach(_ context.Context, d device.Device, _ types.DeviceConfig) error {
+func (c *card) Attach(_ context.Context, d device.Extended, _ types.DeviceConfig) error {
 	return c.step("attach", d.Info().Name)
 }
 
-func (*card) Overhears(context.Context, device.Device, device.Device) (bool, error) {
+func (*card) Overhears(context.Context, device.Extended, device.Extended) (bool, error) {
 	return false, nil
 }
 
-func (*card) Hears(context.Context, device.Device, device.Device) (bool, error) { return false, nil }
-func (*card) Send(context.Context, device.Device, device.Device) error          { return nil }
+func (*card) Hears(context.Context, device.Extended, device.Extended) (bool, error) {
+	return false, nil
+}
+func (*card) Send(context.Context, device.Extended, device.Extended) error { return nil }
 
-func (*card) State(context.Context, device.Device) (conformance.State, error) {
+func (*card) State(context.Context, device.Extended) (conformance.State, error) {
 	return conformance.State{}, nil
 }
 
@@ -74,13 +76,13 @@ func (c *card) RestoreDevice(data []byte) (types.Device, error) {
 
 // vf is a VF of the PF that the first letter of its name stands for.
 type vf struct {
-	devicetest.Device
+	devicetest.FakeDevice
 	card *card
 	name string
 }
 
 func (c *card) vf(name string) *vf {
-	return &vf{card: c, name: name, Device: devicetest.Device{ID: nic.PCI(name), Description: device.Info{
+	return &vf{card: c, name: name, FakeDevice: devicetest.FakeDevice{ID: nic.PCI(name), Description: device.Info{
 		Traits: device.Traits{
 			Manager: c.Type(), Rebindable: true, Parameters: device.InterfaceParameters("driver", "rdma", "vlan"),
 		},
@@ -144,7 +146,7 @@ func run(t *testing.T, test func(*testing.T, *rig)) {
 			Logger: log, DB: r.node.DB, Devices: r.node.Devices, Faults: faults, Managers: []device.Manager{r.card},
 			Admission: admission, Executor: exec, Journal: r.journal,
 			HostIndex: func(context.Context, types.Device) (int, error) { return hostIndex, nil },
-			OpenNode:  func() (Node, error) { return r.card, nil },
+			OpenNode:  func() (OpenedNode, error) { return r.card, nil },
 			Unpublish: func(names []string) { r.unpublished = names },
 		})
 		ctx, stop := context.WithCancel(t.Context())

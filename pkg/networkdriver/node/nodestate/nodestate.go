@@ -218,7 +218,7 @@ func (s State) RetakeNICs(owners ownership.NICs) error {
 
 // NUMADevices returns the devices of a pod that have a NUMA node. It reads the inventory, because only the parent of a
 // subinterface has a NUMA node.
-func (s State) NUMADevices(driver string, pod kubetypes.UID) (devices []numa.Device) {
+func (s State) NUMADevices(driver string, pod kubetypes.UID) (devices []numa.PodDevice) {
 	txn := s.DB.ReadTxn()
 	for row := range s.Allocations.List(txn, tables.AllocationsByPod(pod)) {
 		entry, _, found := s.Devices.Get(txn, tables.DeviceByName(row.Inventoried()))
@@ -227,28 +227,28 @@ func (s State) NUMADevices(driver string, pod kubetypes.UID) (devices []numa.Dev
 		}
 		if node := device.InfoOf(entry.Dev).PCI.NUMANode; node != nil {
 			id := cdi.ID(driver, row.ClaimUID, row.Request)
-			devices = append(devices, numa.Device{Row: row, CDI: id, Node: *node})
+			devices = append(devices, numa.PodDevice{Row: row, CDI: id, Node: *node})
 		}
 	}
 	return devices
 }
 
 // ReadNICs describes each existing NIC that has one of the names, and the physical NICs that are in pods.
-func ReadNICs(log *slog.Logger, names []string, prepared []*tables.DRAAllocation) (wishes.Node, error) {
+func ReadNICs(log *slog.Logger, names []string, prepared []*tables.DRAAllocation) (wishes.NodeFacts, error) {
 	conn, err := rtlink.DialPath(log, "")
 	if err != nil {
-		return wishes.Node{}, err
+		return wishes.NodeFacts{}, err
 	}
 	defer conn.Close()
 	links, err := conn.List()
 	if err != nil {
-		return wishes.Node{}, err
+		return wishes.NodeFacts{}, err
 	}
 	routed, _, err := hostnet.DefaultLinks(conn)
 	if err != nil {
-		return wishes.Node{}, err
+		return wishes.NodeFacts{}, err
 	}
-	found := wishes.Node{NICs: map[string]string{}, Hardware: map[string]wishes.Hardware{}}
+	found := wishes.NodeFacts{NICs: map[string]string{}, Hardware: map[string]wishes.Hardware{}}
 	add := func(name string, others []string, hardware wishes.Hardware) {
 		found.Hardware[name] = hardware
 		found.NICs[name] = name

@@ -71,7 +71,8 @@ func TestHeldByTwoClaims(t *testing.T) {
 	require.NoError(t, records.Open())
 
 	one := &tables.DRAAllocation{
-		DeviceName: "vf0", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &sriov.Device{}, Pool: "a", PodUID: "p", ClaimUID: "one",
+		DeviceName: "vf0", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &sriov.VFDevice{}, Pool: "a",
+		PodUID: "p", ClaimUID: "one",
 		ClaimNamespace: "default", ClaimName: "one", PodName: "p", Request: "net",
 	}
 	two := one.With(func(r *tables.DRAAllocation) {
@@ -103,7 +104,7 @@ func TestRetakeNICs(t *testing.T) {
 		"0000:03:00.2": {DeviceName: "releasing", State: tables.StateReleasingPrepared},
 		"0000:03:00.3": {DeviceName: "for-cni", Config: types.DeviceConfig{AllocateOnly: true}},
 	} {
-		row.PreparedDevice = &sriov.Device{Addr: addr}
+		row.PreparedDevice = &sriov.VFDevice{Addr: addr}
 		_, _, err := allocations.Insert(txn, row)
 		require.NoError(t, err)
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 type ipvlanParent struct {
-	devicetest.Device
+	devicetest.FakeDevice
 	isNodeNIC bool
 }
 

@@ -42,7 +42,7 @@ func TestUnhealthyPools(t *testing.T) {
 	}
 	var devices []*tables.DRADevice
 	for _, name := range []string{"free", "used"} {
-		devices = append(devices, &tables.DRADevice{Name: name, Dev: &discoverytest.Device{Name: name}})
+		devices = append(devices, &tables.DRADevice{Name: name, Dev: &discoverytest.FakeDevice{Name: name}})
 	}
 	notices := func(of string, faulty ...string) []Problem {
 		v := View{Allocations: []*tables.DRAAllocation{{DeviceName: "used", Pool: "p"}}}

@@ -16,9 +16,9 @@ import (
 )
 
 func TestPoolRefusesRDMA(t *testing.T) {
-	card := rdma.Device{Name: "mlx5_3"}
+	card := rdma.IBDevice{Name: "mlx5_3"}
 	for name, test := range map[string]struct {
-		device                      rdma.Device
+		device                      rdma.IBDevice
 		mode, claims                string
 		byPool, byFlag, wantRefusal bool
 	}{
@@ -27,7 +27,7 @@ func TestPoolRefusesRDMA(t *testing.T) {
 		"flag, open pool":       {device: card, mode: rdma.ModeShared, byFlag: true, claims: v2alpha1.ClaimsAny},
 		"the pool's field":      {device: card, mode: rdma.ModeShared, byPool: true},
 		"exclusive":             {device: card, mode: rdma.ModeExclusive},
-		"Soft-RoCE":             {device: rdma.Device{Name: "rxe0", Soft: true}, mode: rdma.ModeShared},
+		"Soft-RoCE":             {device: rdma.IBDevice{Name: "rxe0", Soft: true}, mode: rdma.ModeShared},
 		"no RDMA device":        {mode: rdma.ModeShared},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -39,7 +39,7 @@ func TestPoolRefusesRDMA(t *testing.T) {
 			v := View{
 				RDMAMode: test.mode, Pools: []string{"p"}, Advertised: map[string]int{"p": 1}, PoolMessages: map[string]string{},
 			}
-			devices := []*tables.DRADevice{{Name: "a", Dev: &claimtest.Device{Name: "a", RDMA: test.device}}}
+			devices := []*tables.DRADevice{{Name: "a", Dev: &claimtest.FakeDevice{Name: "a", RDMA: test.device}}}
 			v.AddRefusedRDMA(config.Spec.Pools, devices, test.byFlag)
 			config.Status = v.Status()
 

@@ -23,7 +23,7 @@ type lanFixture struct {
 	tb                  testing.TB
 	host, pod, neighbor *podtest.NS
 	// dev is the pod's device, and attached is the result of its attach.
-	dev      podtest.Device
+	dev      podtest.FakeDevice
 	attached *types.Attachment
 	survey   *Survey
 }
@@ -49,7 +49,7 @@ func (f *lanFixture) attachNIC(config types.DeviceConfig) {
 	f.attachDevice(dev, config)
 }
 
-func (f *lanFixture) attachDevice(dev podtest.Device, config types.DeviceConfig) {
+func (f *lanFixture) attachDevice(dev podtest.FakeDevice, config types.DeviceConfig) {
 	var err error
 	f.dev = dev
 	f.attached, err = f.Attach(f.tb.Context(), f.pod.Path, dev, 0, config, nil)

@@ -19,7 +19,7 @@ type lanFixture struct {
 	tb       testing.TB
 	neighbor *podtest.NS
 	// dev is the pod's subinterface, and attached is the result of its attach.
-	dev      podtest.Device
+	dev      podtest.FakeDevice
 	attached *types.Attachment
 }
 

@@ -361,7 +361,7 @@ func TestSysfsHintsAreVerified(t *testing.T) {
 	require.NoError(t, os.MkdirAll(dir, 0o755))
 	index := f.host.Link("v0").Attrs().Index
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "ifindex"), []byte(numbered("", index)+"\n"), 0o600))
-	vf := podtest.Device{Name: "0000-03-00-1", ID: nic.PCI(addr), Host: nic.State{Name: "vf0"}}
+	vf := podtest.FakeDevice{Name: "0000-03-00-1", ID: nic.PCI(addr), Host: nic.State{Name: "vf0"}}
 
 	_, err := f.Attach(f.ctx, f.pod.Path, vf, types.DeviceConfig{PodIfName: "net1"})
 	require.ErrorIs(t, err, ErrLinkGone)

@@ -26,7 +26,7 @@ import (
 // namespace, so the namespace that the test runs in serves as the host.
 
 // labVFs returns the PF's VFs that have a link on the host. It creates VFs if the PF has none.
-func labVFs(t *testing.T) (*fixture, []podtest.Device) {
+func labVFs(t *testing.T) (*fixture, []podtest.FakeDevice) {
 	t.Helper()
 	pf := testenv.LabPF(t)
 	dir := filepath.Join("/sys/class/net", pf, "device")
@@ -46,7 +46,7 @@ func labVFs(t *testing.T) (*fixture, []podtest.Device) {
 	f.host = &podtest.NS{Handle: host, TB: t, Path: "/proc/thread-self/ns/net"}
 	f.Mover = New(slog.New(slog.DiscardHandler), Config{})
 
-	var devs []podtest.Device
+	var devs []podtest.FakeDevice
 	require.Eventually(t, func() bool {
 		devs = devs[:0]
 		links, err := host.LinkList()
@@ -59,13 +59,13 @@ func labVFs(t *testing.T) (*fixture, []podtest.Device) {
 			id := nic.PCI(filepath.Base(path))
 			for _, l := range links {
 				if id.Matches(l) {
-					devs = append(devs, podtest.Device{Name: id.Device, ID: id, Host: nic.Read(l)})
+					devs = append(devs, podtest.FakeDevice{Name: id.Device, ID: id, Host: nic.Read(l)})
 				}
 			}
 		}
 		// Shortly after the kernel creates a VF, the node renames it to its PF's name plus a number.
 		named := !slices.ContainsFunc(devs,
-			func(d podtest.Device) bool { return !strings.HasPrefix(d.Host.Name, pf+"v") })
+			func(d podtest.FakeDevice) bool { return !strings.HasPrefix(d.Host.Name, pf+"v") })
 		return named && len(devs) >= 3
 	}, wait, poll, "the VFs of %s get no links", pf)
 	return f, devs
@@ -142,7 +142,7 @@ func TestLabVFOfDestroyedNamespace(t *testing.T) {
 	f.host.RequireRestored(held)
 	require.NoError(t, unix.Close(fd))
 
-	for _, dev := range []podtest.Device{renamed, fallback} {
+	for _, dev := range []podtest.FakeDevice{renamed, fallback} {
 		require.NoError(t, f.Detach(f.ctx, "", dev))
 		f.host.RequireRestored(dev)
 	}
@@ -156,7 +156,7 @@ func TestLabRenamesDuringAttach(t *testing.T) {
 	stop := make(chan struct{})
 	stopped := make(chan error, 1)
 	go func() {
-		rename := func(d podtest.Device, name string) {
+		rename := func(d podtest.FakeDevice, name string) {
 			links, _ := f.host.LinkList()
 			for _, l := range links {
 				if d.ID.Matches(l) {
@@ -185,10 +185,10 @@ func TestLabRenamesDuringAttach(t *testing.T) {
 	}
 	close(stop)
 	require.NoError(t, <-stopped)
-	for _, d := range []podtest.Device{dev, other} {
+	for _, d := range []podtest.FakeDevice{dev, other} {
 		require.NoError(t, f.Detach(f.ctx, "", d))
 	}
-	for _, d := range []podtest.Device{dev, other} {
+	for _, d := range []podtest.FakeDevice{dev, other} {
 		require.NoError(t, f.Repair(f.ctx))
 		f.host.RequireRestored(d)
 	}

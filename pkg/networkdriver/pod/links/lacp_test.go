@@ -26,9 +26,9 @@ func TestLabLACP(t *testing.T) {
 		near := f.host.AddLink(numbered("nic", number))
 		require.NoError(t, f.host.LinkSetAlias(f.host.Link(near.Peer), near.Peer))
 		id := nic.Identity{Kind: "veth", Index: f.host.Link(near.Peer).Attrs().Index, Alias: near.Peer}
-		far := f.host.Prepared(podtest.Device{Name: near.Peer, ID: id}, near.Peer)
+		far := f.host.Prepared(podtest.FakeDevice{Name: near.Peer, ID: id}, near.Peer)
 		config := types.DeviceConfig{Bond: &types.Bond{Mode: types.Bond8023AD, FixedMAC: true}, BondMember: number}
-		for pod, dev := range map[*podtest.NS]podtest.Device{f.pod: near, partner: far} {
+		for pod, dev := range map[*podtest.NS]podtest.FakeDevice{f.pod: near, partner: far} {
 			_, err := f.Attach(f.ctx, pod.Path, dev, config)
 			require.NoError(t, err)
 		}

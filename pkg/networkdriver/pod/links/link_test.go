@@ -52,7 +52,7 @@ func TestRefusedMACAndMTU(t *testing.T) {
 	require.NoError(t, f.host.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs}))
 	require.NoError(t, f.host.LinkSetAlias(f.host.Link("sub0"), "sub"))
 	id := nic.Identity{Kind: "macvlan", Index: f.host.Link("sub0").Attrs().Index, Alias: "sub"}
-	dev := f.host.Prepared(podtest.Device{Name: "sub0", ID: id}, "sub0")
+	dev := f.host.Prepared(podtest.FakeDevice{Name: "sub0", ID: id}, "sub0")
 
 	for words, config := range map[string]types.DeviceConfig{
 		"is in use on the parent NIC":        {MAC: parent.Host.MAC},
@@ -188,7 +188,7 @@ func TestRefusedFeatures(t *testing.T) {
 
 // skipWithoutKind skips the test if the attach failed only because the kernel lacks the kind of master. That failure
 // must name the module and undo the move.
-func (f *fixture) skipWithoutKind(t *testing.T, err error, dev podtest.Device) {
+func (f *fixture) skipWithoutKind(t *testing.T, err error, dev podtest.FakeDevice) {
 	t.Helper()
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		require.ErrorContains(t, err, "install the kernel module")
@@ -200,7 +200,7 @@ func (f *fixture) skipWithoutKind(t *testing.T, err error, dev podtest.Device) {
 
 func TestBond(t *testing.T) {
 	f := setup(t)
-	devices := []podtest.Device{f.host.AddLink("nic0"), f.host.AddLink("nic1")}
+	devices := []podtest.FakeDevice{f.host.AddLink("nic0"), f.host.AddLink("nic1")}
 	configs := make([]types.DeviceConfig, len(devices))
 	var att *types.Attachment
 	for _, i := range []int{1, 0, 0} { // any order, and twice

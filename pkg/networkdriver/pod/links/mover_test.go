@@ -89,7 +89,7 @@ func TestAttachWithoutNameKeepsHostName(t *testing.T) {
 // that every namespace has.
 func TestAttachRefusesReplacedLink(t *testing.T) {
 	f := setup(t)
-	dev := podtest.Device{Name: "nic", ID: nic.Identity{Index: 1}, Host: nic.Read(f.host.Link("lo"))}
+	dev := podtest.FakeDevice{Name: "nic", ID: nic.Identity{Index: 1}, Host: nic.Read(f.host.Link("lo"))}
 	index, err := f.HostIndex(f.ctx, dev)
 	require.NoError(t, err)
 	require.Equal(t, 1, index)
@@ -98,7 +98,7 @@ func TestAttachRefusesReplacedLink(t *testing.T) {
 		require.ErrorIs(t, err, ErrLinkReplaced)
 	}
 	require.Empty(t, f.requests.changes())
-	index, err = f.HostIndex(f.ctx, podtest.Device{Name: "gone", ID: nic.Identity{Index: 9}})
+	index, err = f.HostIndex(f.ctx, podtest.FakeDevice{Name: "gone", ID: nic.Identity{Index: 9}})
 	require.NoError(t, err)
 	require.Zero(t, index)
 }
@@ -145,9 +145,9 @@ func TestAttachRefusesBadNames(t *testing.T) {
 		_, err := f.Attach(f.ctx, f.pod.Path, dev, types.DeviceConfig{PodIfName: name})
 		require.Error(t, err, name)
 	}
-	_, err := f.Attach(f.ctx, f.pod.Path, podtest.Device{Name: "vfio"}, types.DeviceConfig{PodIfName: "net1"})
+	_, err := f.Attach(f.ctx, f.pod.Path, podtest.FakeDevice{Name: "vfio"}, types.DeviceConfig{PodIfName: "net1"})
 	require.ErrorContains(t, err, "it has no link")
-	require.NoError(t, f.Detach(f.ctx, f.pod.Path, podtest.Device{Name: "vfio"}))
+	require.NoError(t, f.Detach(f.ctx, f.pod.Path, podtest.FakeDevice{Name: "vfio"}))
 	f.host.RequireRestored(dev)
 	require.Empty(t, f.requests.changes())
 }
@@ -329,7 +329,7 @@ func TestLocate(t *testing.T) {
 func TestLocatePCIDevice(t *testing.T) {
 	f := setup(t)
 	const addr = "0000:03:00.1"
-	dev := podtest.Device{Name: "vf", ID: nic.PCI(addr)}
+	dev := podtest.FakeDevice{Name: "vf", ID: nic.PCI(addr)}
 	dir := filepath.Join(f.cfg.Sysfs, "bus/pci/devices", addr)
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "net"), 0o755))
 	locate := func() Location {
@@ -380,7 +380,7 @@ func TestNoDescriptorIsLeftOpen(t *testing.T) {
 func TestConcurrentMoves(t *testing.T) {
 	f := setup(t)
 	const n = 50
-	devs := make([]podtest.Device, n)
+	devs := make([]podtest.FakeDevice, n)
 	for i := range devs {
 		devs[i] = f.host.AddLink(numbered("v", i))
 	}

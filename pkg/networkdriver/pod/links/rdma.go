@@ -17,9 +17,9 @@ import (
 
 // Follower moves RDMA devices along with their links, as [rdma.Follower] does.
 type Follower interface {
-	Leave(d rdma.Device, host *netnamespace.Namespace) error
-	Enter(d rdma.Device, host, pod *netnamespace.Namespace, ifName string) error
-	Return(d rdma.Device, host, pod *netnamespace.Namespace, ifName string) error
+	Leave(d rdma.IBDevice, host *netnamespace.Namespace) error
+	Enter(d rdma.IBDevice, host, pod *netnamespace.Namespace, ifName string) error
+	Return(d rdma.IBDevice, host, pod *netnamespace.Namespace, ifName string) error
 }
 
 // leaveRDMA prepares the RDMA device of a link that is about to leave the host.

@@ -20,11 +20,11 @@ import (
 )
 
 // rdmaCapable is a link with an RDMA device.
-type rdmaCapable struct{ podtest.Device }
+type rdmaCapable struct{ podtest.FakeDevice }
 
 func (r rdmaCapable) Info() device.Info {
-	info := r.Device.Info()
-	info.ReadRDMADevice = func() rdma.Device { return rdma.Device{Name: "mlx5_3"} }
+	info := r.FakeDevice.Info()
+	info.ReadRDMADevice = func() rdma.IBDevice { return rdma.IBDevice{Name: "mlx5_3"} }
 	return info
 }
 
@@ -36,12 +36,12 @@ type recordingFollower struct {
 	moved func()
 }
 
-func (f *recordingFollower) Leave(d rdma.Device, _ *netnamespace.Namespace) error {
+func (f *recordingFollower) Leave(d rdma.IBDevice, _ *netnamespace.Namespace) error {
 	f.calls = append(f.calls, "leave "+d.Name)
 	return nil
 }
 
-func (f *recordingFollower) Enter(d rdma.Device, host, pod *netnamespace.Namespace, ifName string) error {
+func (f *recordingFollower) Enter(d rdma.IBDevice, host, pod *netnamespace.Namespace, ifName string) error {
 	f.calls = append(f.calls, "enter "+d.Name+" "+ifName)
 	if f.moved != nil {
 		f.moved()
@@ -49,7 +49,7 @@ func (f *recordingFollower) Enter(d rdma.Device, host, pod *netnamespace.Namespa
 	return f.enter
 }
 
-func (f *recordingFollower) Return(d rdma.Device, host, pod *netnamespace.Namespace, ifName string) error {
+func (f *recordingFollower) Return(d rdma.IBDevice, host, pod *netnamespace.Namespace, ifName string) error {
 	source := "nowhere"
 	if pod != nil {
 		source = "pod"
@@ -134,7 +134,7 @@ func TestRDMAMoveRecreatesLink(t *testing.T) {
 
 		follower.moved = recreateIn(f.host)
 		require.NoError(t, f.Detach(f.ctx, f.pod.Path, dev))
-		f.host.RequireRestored(dev.Device)
+		f.host.RequireRestored(dev.FakeDevice)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestRDMADeviceWithoutLink(t *testing.T) {
 	f := setup(t)
 	follower := &recordingFollower{}
 	f.Mover = New(slog.New(f.requests), Config{HostNetNS: f.host.Path, Sysfs: t.TempDir(), RDMA: follower})
-	dev := rdmaCapable{podtest.Device{Name: "efa"}}
+	dev := rdmaCapable{podtest.FakeDevice{Name: "efa"}}
 	_, err := f.Attach(f.ctx, f.pod.Path, dev, types.DeviceConfig{RDMA: true})
 	require.NoError(t, err)
 	require.NoError(t, f.Detach(f.ctx, f.pod.Path, dev))
@@ -150,7 +150,7 @@ func TestRDMADeviceWithoutLink(t *testing.T) {
 }
 
 // asVF describes a link as a VF's.
-type asVF struct{ podtest.Device }
+type asVF struct{ podtest.FakeDevice }
 
 func (v asVF) Info() device.Info {
 	return device.Info{Traits: device.Traits{Manager: types.DeviceManagerTypeSRIOV}, Name: v.Name}

@@ -34,8 +34,8 @@ const (
 // plausibleList bounds the work for a list of CPUs, because a pod can set any variable.
 var plausibleList = regexp.MustCompile(`^(\d{1,4}[-,]){0,200}\d{1,4}$`)
 
-// Device is a device of a pod that is on a known NUMA node.
-type Device struct {
+// PodDevice is a device of a pod that is on a known NUMA node.
+type PodDevice struct {
 	Row *tables.DRAAllocation
 	// CDI is the CDI device by which containers list it.
 	CDI  string
@@ -45,7 +45,7 @@ type Device struct {
 // Checker checks each container once, also if it restarts.
 type Checker struct {
 	Sysfs     string
-	DevicesOf func(pod kubetypes.UID) []Device
+	DevicesOf func(pod kubetypes.UID) []PodDevice
 	// Remark records what is amiss with a device.
 	Remark func(ctx context.Context, row *tables.DRAAllocation, reason, message string) error
 
@@ -81,7 +81,7 @@ func (c *Checker) Review(ctx context.Context) {
 }
 
 // check accepts a container that spans several NUMA nodes if it has both CPUs and a device on each.
-func (c *Checker) check(ctx context.Context, ctr *container, devices []Device) error {
+func (c *Checker) check(ctx context.Context, ctr *container, devices []PodDevice) error {
 	cpus := exclusiveCPUs(ctr.spec)
 	remote := cpus
 	isAligned := true

@@ -46,11 +46,11 @@ func TestOneWarning(t *testing.T) {
 		"claimed elsewhere":     {"", "5,7", "a", 1},
 		"an implausible list":   {"", "0-99999", "a", 0},
 	} {
-		devices := []Device{
+		devices := []PodDevice{
 			{&tables.DRAAllocation{DeviceName: "vf0"}, "a", 0}, {&tables.DRAAllocation{DeviceName: "vf1"}, "b", 1},
 		}
 		events := warnings{}
-		c := Checker{Sysfs: root, Remark: events.remark, DevicesOf: func(kubetypes.UID) []Device { return devices }}
+		c := Checker{Sysfs: root, Remark: events.remark, DevicesOf: func(kubetypes.UID) []PodDevice { return devices }}
 		spec := &api.Container{Name: "app", Env: []string{"DRA_CPUSET_1=" + tt.claimed}, Linux: &api.LinuxContainer{
 			Resources: &api.LinuxResources{Cpu: &api.LinuxCPU{Cpus: tt.cpus, Shares: &api.OptionalUInt64{Value: 2048}}},
 		}}

@@ -16,48 +16,48 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// Device is a prepared device for a Mover, which uses only a device's identity and host state.
-type Device struct {
+// FakeDevice is a prepared device for a Mover, which uses only a device's identity and host state.
+type FakeDevice struct {
 	Name string
 	Peer string // the other end of the veth pair, which stays on the host
 	ID   nic.Identity
 	Host nic.State
 }
 
-func (d Device) IfName() string                                                   { return d.Name }
-func (d Device) KernelIfName() string                                             { return d.Host.Name }
-func (d Device) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute { return nil }
-func (d Device) Match(*v2alpha1.CiliumNetworkDriverDeviceFilter) bool             { return false }
-func (d Device) Link() nic.Identity                                               { return d.ID }
-func (d Device) HostState() nic.State                                             { return d.Host }
-func (d Device) Validate(types.DeviceConfig) error                                { return nil }
-func (d Device) Setup(context.Context, types.DeviceConfig) (types.Device, error)  { return d, nil }
-func (d Device) Free(context.Context, types.DeviceConfig) error                   { return nil }
-func (d Device) Merge(types.Device) types.Device                                  { return d }
+func (d FakeDevice) IfName() string                                                   { return d.Name }
+func (d FakeDevice) KernelIfName() string                                             { return d.Host.Name }
+func (d FakeDevice) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute { return nil }
+func (d FakeDevice) Match(*v2alpha1.CiliumNetworkDriverDeviceFilter) bool             { return false }
+func (d FakeDevice) Link() nic.Identity                                               { return d.ID }
+func (d FakeDevice) HostState() nic.State                                             { return d.Host }
+func (d FakeDevice) Validate(types.DeviceConfig) error                                { return nil }
+func (d FakeDevice) Setup(context.Context, types.DeviceConfig) (types.Device, error)  { return d, nil }
+func (d FakeDevice) Free(context.Context, types.DeviceConfig) error                   { return nil }
+func (d FakeDevice) Merge(types.Device) types.Device                                  { return d }
 
-func (d Device) Info() device.Info {
+func (d FakeDevice) Info() device.Info {
 	return device.Info{Name: d.Name, KernelIfName: d.Host.Name}
 }
 
-func (d Device) Remember(context.Context, types.DeviceConfig) (types.Device, error) {
+func (d FakeDevice) Remember(context.Context, types.DeviceConfig) (types.Device, error) {
 	return d, nil
 }
-func (d Device) Exposure(types.DeviceConfig) (types.Exposure, error) {
+func (d FakeDevice) Exposure(types.DeviceConfig) (types.Exposure, error) {
 	return types.Exposure{}, nil
 }
-func (d Device) Rebind(context.Context, device.RebindOptions) error { return errors.ErrUnsupported }
-func (d Device) Encode(device.Store) ([]byte, error)                { return d.MarshalJSON() }
+func (d FakeDevice) Rebind(context.Context, device.RebindOptions) error { return errors.ErrUnsupported }
+func (d FakeDevice) Encode(device.Store) ([]byte, error)                { return d.MarshalJSON() }
 
-func (d Device) MarshalJSON() ([]byte, error) { return json.Marshal(d.Name) }
+func (d FakeDevice) MarshalJSON() ([]byte, error) { return json.Marshal(d.Name) }
 
 // Addressed is a device with addresses of its own on the host.
 type Addressed struct {
-	Device
+	FakeDevice
 	Own nic.Addressing
 }
 
 func (a Addressed) Info() device.Info {
-	info := a.Device.Info()
+	info := a.FakeDevice.Info()
 	info.Addressing = a.Own
 	return info
 }

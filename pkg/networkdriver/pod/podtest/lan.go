@@ -99,7 +99,7 @@ func (ns *NS) AddOrSkip(link netlink.Link) {
 
 // AddSubinterface adds a subinterface to the NIC of [ConnectLAN]. kind is macvlan, ipvlan, or vepa for a macvlan in
 // that mode. The alias identifies the link.
-func (ns *NS) AddSubinterface(kind, alias string) Device {
+func (ns *NS) AddSubinterface(kind, alias string) FakeDevice {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = "sub"
 	attrs.ParentIndex = ns.Link("nic").Attrs().Index
@@ -110,7 +110,7 @@ func (ns *NS) AddSubinterface(kind, alias string) Device {
 	}[kind])
 	link := ns.Link("sub")
 	require.NoError(ns.TB, ns.LinkSetAlias(link, alias))
-	return Device{
+	return FakeDevice{
 		Name: "sub", ID: nic.Identity{Kind: link.Type(), Index: link.Attrs().Index, Alias: alias},
 		Host: nic.State{Name: "sub"},
 	}

@@ -71,7 +71,7 @@ func (ns *NS) Dial() *rtlink.Conn {
 }
 
 // AddLink creates a link with a unique alias that identifies it.
-func (ns *NS) AddLink(name string) Device {
+func (ns *NS) AddLink(name string) FakeDevice {
 	ns.TB.Helper()
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = name
@@ -80,13 +80,13 @@ func (ns *NS) AddLink(name string) Device {
 	require.NoError(ns.TB, ns.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: peer}))
 	alias := peer + " of " + ns.Path
 	require.NoError(ns.TB, ns.LinkSetAlias(ns.Link(name), alias))
-	d := Device{Name: name, Peer: peer,
+	d := FakeDevice{Name: name, Peer: peer,
 		ID: nic.Identity{Kind: "veth", Index: ns.Link(name).Attrs().Index, Alias: alias}}
 	return ns.Prepared(d, name)
 }
 
 // Prepared returns the device with its link's current state as the host state.
-func (ns *NS) Prepared(d Device, name string) Device {
+func (ns *NS) Prepared(d FakeDevice, name string) FakeDevice {
 	ns.TB.Helper()
 	d.Host = nic.Read(ns.Link(name))
 	return d
@@ -123,7 +123,7 @@ func (ns *NS) TempName() string {
 }
 
 // RequireRestored checks that a device's link is on the host in its original state.
-func (ns *NS) RequireRestored(d Device) {
+func (ns *NS) RequireRestored(d FakeDevice) {
 	ns.TB.Helper()
 	link := ns.Link(d.Host.Name)
 	require.True(ns.TB, d.ID.Matches(link), "%s is another link", d.Host.Name)

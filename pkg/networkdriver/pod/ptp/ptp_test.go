@@ -53,7 +53,7 @@ func TestWhoGetsAClock(t *testing.T) {
 		{read, physical, none, "virtio_net", newer, "has no PTP clock"},
 	} {
 		row := &tables.DRAAllocation{Config: types.DeviceConfig{Clock: tt.access}}
-		row.PreparedDevice = devicetest.Device{Description: device.Info{
+		row.PreparedDevice = devicetest.FakeDevice{Description: device.Info{
 			Traits: device.Traits{Manager: tt.manager}, PCI: device.PCI{Address: tt.address, Driver: tt.driver},
 		}, ID: nic.Identity{Bus: "pci", Device: tt.address}}
 		c.kernel = tt.kernel

@@ -79,7 +79,7 @@ func TestAddresses(t *testing.T) {
 func TestPolicyRouting(t *testing.T) {
 	f := setup(t)
 	one, two := f.host.AddLink("v0"), f.host.AddLink("v1")
-	for _, d := range []podtest.Device{one, two} {
+	for _, d := range []podtest.FakeDevice{one, two} {
 		require.NoError(t, f.host.LinkSetUp(f.host.Link(d.Peer)))
 	}
 	first := podtest.WithAddresses(true, podtest.Route("0.0.0.0/0", "192.0.2.1", 0))

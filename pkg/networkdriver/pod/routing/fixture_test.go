@@ -64,7 +64,7 @@ type lanFixture struct {
 	tb       testing.TB
 	neighbor *podtest.NS
 	// dev is the pod's last device, and attached is the result of its attach.
-	dev      podtest.Device
+	dev      podtest.FakeDevice
 	attached *types.Attachment
 	survey   *drift.Survey
 }
@@ -93,7 +93,7 @@ func (f *lanFixture) attachNIC(config types.DeviceConfig) {
 	require.NoError(f.tb, err)
 }
 
-func (f *lanFixture) detach(dev podtest.Device, config types.DeviceConfig) {
+func (f *lanFixture) detach(dev podtest.FakeDevice, config types.DeviceConfig) {
 	require.NoError(f.tb, f.Detach(f.ctx, f.pod.Path, dev))
 	require.NoError(f.tb, f.RemoveRules(f.pod.Path, dev, config))
 }

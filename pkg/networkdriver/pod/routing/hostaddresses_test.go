@@ -23,7 +23,7 @@ import (
 )
 
 // own adds addresses and routes to a link on the host, and returns the device with them as the kernel reports them.
-func (f *fixture) own(dev podtest.Device, addrs []string, routes ...netlink.Route) podtest.Addressed {
+func (f *fixture) own(dev podtest.FakeDevice, addrs []string, routes ...netlink.Route) podtest.Addressed {
 	f.host.TB.Helper()
 	link := f.host.Link(dev.Name)
 	require.NoError(f.host.TB, f.host.LinkSetUp(link))
@@ -109,6 +109,6 @@ func TestKeepAddressesFails(t *testing.T) {
 	require.ErrorContains(t, err,
 		"add route to 192.0.2.0/24 via 10.1.2.4: another route to 192.0.2.0/24 already exists")
 	require.ErrorIs(t, err, routing.ErrPodConflict)
-	f.host.RequireRestored(dev.Device)
+	f.host.RequireRestored(dev.FakeDevice)
 	require.Empty(t, givenRules(f.pod))
 }

@@ -66,7 +66,7 @@ func (ch *Checker) isOnNodeNIC(row *tables.DRAAllocation) bool {
 
 // allowed returns the highest capability that the device's pod may have, and the reason for that limit, if any.
 func (ch *Checker) allowed(row *tables.DRAAllocation) (most capability, why string) {
-	d := devicefit.Device{Kind: new(devicekind.Of(row.Manager)), ShareOf: device.ShareOf(row.PreparedDevice)}
+	d := devicefit.Facts{Kind: new(devicekind.Of(row.Manager)), ShareOf: device.ShareOf(row.PreparedDevice)}
 	return devicefit.Allowed(row.Config, d, ch.PoolOf(row))
 }
 

@@ -23,7 +23,7 @@ import (
 type poolConfig = v2alpha1.CiliumNetworkDriverDevicePoolConfig
 
 // share is a macvlan or ipvlan subinterface.
-type share struct{ device.Device }
+type share struct{ device.Extended }
 
 func (share) Info() device.Info { return device.Info{ShareOf: "macvlan-eth1"} }
 
@@ -154,7 +154,7 @@ func TestEphemeralContainers(t *testing.T) {
 
 // ipvlan is a subinterface whose parent may be the node's own NIC.
 type ipvlan struct {
-	device.Device
+	device.Extended
 	isOnNodeNIC bool
 }
 

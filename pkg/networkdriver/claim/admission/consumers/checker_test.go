@@ -26,10 +26,10 @@ type events map[kubetypes.UID]string
 func (e events) Warn(s types.Sandbox, reason, _ string) { e[s.PodUID] = reason }
 
 // opened is a device with a userspace driver.
-type opened struct{ device.Device }
+type opened struct{ device.Extended }
 
 func (o opened) Info() device.Info {
-	info := o.Device.Info()
+	info := o.Extended.Info()
 	info.PCI.IOMMUGroup = new(int64(7))
 	return info
 }

@@ -24,7 +24,7 @@ import (
 
 // interceptor is a share of the parent ipvlan-eth0 on the node's own NIC.
 type interceptor struct {
-	devicetest.Device
+	devicetest.FakeDevice
 	needed hostnet.Needed
 }
 

@@ -96,7 +96,7 @@ func (f *fixture) later() { f.now = f.now.Add(cacheTTL) }
 func vf(addr, pf string, id int, change func(*tables.DRAAllocation)) *tables.DRAAllocation {
 	row := &tables.DRAAllocation{
 		DeviceName: strings.NewReplacer(":", "-", ".", "-").Replace(addr), Pool: "fast", ClaimNamespace: "default", ClaimName: "c", PodName: "p",
-		PreparedDevice: &sriov.Device{Addr: addr, PFName: pf, VFID: id, KernelIfaceName: "v"},
+		PreparedDevice: &sriov.VFDevice{Addr: addr, PFName: pf, VFID: id, KernelIfaceName: "v"},
 	}
 	change(row)
 	return row

@@ -20,8 +20,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// Device is a device that only has a description. Setup and Free do nothing.
-type Device struct {
+// FakeDevice is a device that only has a description. Setup and Free do nothing.
+type FakeDevice struct {
 	Name    string
 	Kernel  string
 	Manager types.DeviceManagerType
@@ -32,31 +32,32 @@ type Device struct {
 	Attributes map[resourceapi.QualifiedName]resourceapi.DeviceAttribute `json:",omitempty"`
 }
 
-var _ device.Device = &Device{}
+var _ device.Extended = &FakeDevice{}
 
 // Devices returns n devices of the manager, named prefix0, prefix1 and so on.
 func Devices(manager types.DeviceManagerType, prefix string, n int) []types.Device {
 	devs := make([]types.Device, n)
 	for i := range devs {
 		name := fmt.Sprintf("%s%d", prefix, i)
-		devs[i] = &Device{Name: name, Kernel: name, Manager: manager}
+		devs[i] = &FakeDevice{Name: name, Kernel: name, Manager: manager}
 	}
 	return devs
 }
 
 // VF returns a VF by its number.
-func VF(n int) *Device {
+func VF(n int) *FakeDevice {
 	name := strings.NewReplacer(":", "-", ".", "-").Replace(PCIAddr(n))
-	return &Device{Name: name, Kernel: fmt.Sprintf("ens1f0v%d", n), Manager: types.DeviceManagerTypeSRIOV, PFName: "ens1f0", VF: &n}
+	return &FakeDevice{Name: name, Kernel: fmt.Sprintf("ens1f0v%d", n), Manager: types.DeviceManagerTypeSRIOV,
+		PFName: "ens1f0", VF: &n}
 }
 
 // PCIAddr returns a distinct PCI address for each number.
 func PCIAddr(n int) string { return fmt.Sprintf("0000:%02x:%02x.%d", n>>8, n>>3&0x1f, n&7) }
 
-func (d *Device) IfName() string       { return d.Name }
-func (d *Device) KernelIfName() string { return d.Kernel }
+func (d *FakeDevice) IfName() string       { return d.Name }
+func (d *FakeDevice) KernelIfName() string { return d.Kernel }
 
-func (d *Device) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
+func (d *FakeDevice) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
 	if d.VF == nil {
 		return d.Attributes
 	}
@@ -79,22 +80,22 @@ func (d *Device) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribu
 }
 
 // Match compares the device manager, the kernel interface name and the PF.
-func (d *Device) Match(filter *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
+func (d *FakeDevice) Match(filter *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
 	has := func(allowed []string, value string) bool {
 		return len(allowed) == 0 || slices.Contains(allowed, value)
 	}
 	return has(filter.DeviceManagers, d.Manager.String()) && has(filter.IfNames, d.Kernel) && has(filter.PfNames, d.PFName)
 }
 
-func (d *Device) Link() nic.Identity                { return nic.Identity{} }
-func (d *Device) HostState() nic.State              { return nic.State{Name: d.Kernel} }
-func (d *Device) Validate(types.DeviceConfig) error { return nil }
+func (d *FakeDevice) Link() nic.Identity                { return nic.Identity{} }
+func (d *FakeDevice) HostState() nic.State              { return nic.State{Name: d.Kernel} }
+func (d *FakeDevice) Validate(types.DeviceConfig) error { return nil }
 
-func (d *Device) Setup(context.Context, types.DeviceConfig) (types.Device, error) { return d, nil }
-func (d *Device) Free(context.Context, types.DeviceConfig) error                  { return nil }
+func (d *FakeDevice) Setup(context.Context, types.DeviceConfig) (types.Device, error) { return d, nil }
+func (d *FakeDevice) Free(context.Context, types.DeviceConfig) error                  { return nil }
 
 // Merge keeps the kernel interface name that discovery cannot see.
-func (d *Device) Merge(prepared types.Device) types.Device {
+func (d *FakeDevice) Merge(prepared types.Device) types.Device {
 	merged := *d
 	if merged.Kernel == "" {
 		merged.Kernel = prepared.KernelIfName()
@@ -102,21 +103,27 @@ func (d *Device) Merge(prepared types.Device) types.Device {
 	return &merged
 }
 
-func (d *Device) Info() device.Info {
+func (d *FakeDevice) Info() device.Info {
 	return device.Info{Name: d.Name, KernelIfName: d.Kernel, VF: d.vf()}
 }
 
-func (d *Device) Remember(context.Context, types.DeviceConfig) (types.Device, error) { return d, nil }
-func (d *Device) Exposure(types.DeviceConfig) (types.Exposure, error)                { return types.Exposure{}, nil }
-func (d *Device) Rebind(context.Context, device.RebindOptions) error                 { return errors.ErrUnsupported }
-func (d *Device) Encode(device.Store) ([]byte, error)                                { return d.MarshalJSON() }
+func (d *FakeDevice) Remember(context.Context, types.DeviceConfig) (types.Device, error) {
+	return d, nil
+}
+func (d *FakeDevice) Exposure(types.DeviceConfig) (types.Exposure, error) {
+	return types.Exposure{}, nil
+}
+func (d *FakeDevice) Rebind(context.Context, device.RebindOptions) error {
+	return errors.ErrUnsupported
+}
+func (d *FakeDevice) Encode(device.Store) ([]byte, error) { return d.MarshalJSON() }
 
-func (d *Device) MarshalJSON() ([]byte, error) {
-	type plain Device
+func (d *FakeDevice) MarshalJSON() ([]byte, error) {
+	type plain FakeDevice
 	return json.Marshal((*plain)(d))
 }
 
-func (d *Device) vf() device.VF {
+func (d *FakeDevice) vf() device.VF {
 	if d.VF == nil {
 		return device.VF{}
 	}

@@ -92,9 +92,9 @@ type Gate struct {
 	// Exposed lists the devices that a userspace driver opens through device files, such as VFIO and RDMA devices.
 	Exposed []Exposed
 	// Hardware lists the claim's hardware devices whose only interface was moved into the sandbox.
-	Hardware []gatehook.Device
+	Hardware []gatehook.BusDevice
 	// Bonds lists the members of each bond, which are not in Hardware.
-	Bonds [][]gatehook.Device
+	Bonds [][]gatehook.BusDevice
 	// ClaimName and Pod are the namespace/name of the claim and of the pod that has its devices. They are used only in
 	// messages.
 	ClaimName, Pod string

@@ -32,7 +32,8 @@ func newHooked(t *testing.T) (*Files, Gate) {
 			Logger: slog.New(slog.DiscardHandler), Dir: filepath.Join(dir, "cdi"), Driver: driver, Hook: hook, GateDir: filepath.Join(dir, "gates"),
 		}), Gate{
 			Claim: claim, Requests: []string{"lan", "wan"}, Sandbox: "s1", NetNS: testenv.NetNS(t),
-			Hardware: []gatehook.Device{{Bus: "pci", Name: "0000:03:00.1"}}, ClaimName: "default/shared", Pod: "default/one",
+			Hardware: []gatehook.BusDevice{{Bus: "pci", Name: "0000:03:00.1"}}, ClaimName: "default/shared",
+			Pod: "default/one",
 		}
 }
 

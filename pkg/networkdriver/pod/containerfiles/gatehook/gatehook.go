@@ -82,9 +82,9 @@ type Place struct {
 	// immediately when a sandbox is recreated, but the runtime never reuses a sandbox ID.
 	Sandbox string `json:"sandbox"`
 	// Hardware lists the hardware devices whose only interface was moved into NetNS.
-	Hardware []Device `json:"hardware,omitempty"`
+	Hardware []BusDevice `json:"hardware,omitempty"`
 	// Bonds lists such devices for each bond. A bond needs only one of them.
-	Bonds [][]Device `json:"bonds,omitempty"`
+	Bonds [][]BusDevice `json:"bonds,omitempty"`
 	// DeviceFiles is a digest of the device files that can change during the attach, as those of RDMA devices can.
 	DeviceFiles string `json:"deviceFiles,omitempty"`
 	// Claim and Pod are the namespace/name of the claim and of the pod that has the devices. They are used only in
@@ -93,8 +93,8 @@ type Place struct {
 	Pod   string `json:"pod"`
 }
 
-// Device identifies a device on one of the node's buses.
-type Device struct {
+// BusDevice identifies a device on one of the node's buses.
+type BusDevice struct {
 	// Bus is the bus, such as pci. Name is the device's address on it, such as 0000:03:00.1.
 	Bus  string `json:"bus"`
 	Name string `json:"name"`
@@ -226,7 +226,7 @@ func (c *container) check(netns netnamespace.ID, file, sysfsRoot string) error {
 	}
 	needed := p.Hardware
 	for _, members := range p.Bonds {
-		if !slices.ContainsFunc(members, func(d Device) bool { return d.lost(sysfsRoot) == "" }) {
+		if !slices.ContainsFunc(members, func(d BusDevice) bool { return d.lost(sysfsRoot) == "" }) {
 			needed = append(needed, members...)
 		}
 	}
@@ -258,7 +258,7 @@ func checkGroups(groups []string, sysfsRoot string) error {
 
 // lost returns why the device's interface is no longer in a pod. It returns "" if the interface is in any network
 // namespace but the host's, because the pod may rename it or move it into a namespace of its own.
-func (d Device) lost(sysfsRoot string) string {
+func (d BusDevice) lost(sysfsRoot string) string {
 	dir := sysfs.DeviceDir(sysfsRoot, d.Bus, d.Name)
 	if why := sysfs.Linkless(dir); why != "" {
 		return why

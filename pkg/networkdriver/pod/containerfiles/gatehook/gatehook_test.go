@@ -128,7 +128,7 @@ func TestLostDevice(t *testing.T) {
 	state, in := newContainer(t, "s1")
 	file := newFile(t)
 	root := t.TempDir()
-	in.Hardware = []Device{{"pci", "0000:03:00.1"}, {"pci", "0000:03:00.2"}}
+	in.Hardware = []BusDevice{{"pci", "0000:03:00.1"}, {"pci", "0000:03:00.2"}}
 	put(t, file, in)
 	decide := func() error { return run(strings.NewReader(state), file, nil, root, 0, nil) }
 	require.NoError(t, decide(), "without sysfs nothing is known")
@@ -236,7 +236,8 @@ func BenchmarkProgram(b *testing.B) {
 	require.NoError(b, err)
 	ns.Close()
 	// A bus that is not in sysfs needs one lookup instead of three.
-	put(b, file, Place{NetNS: ns.ID, Sandbox: "s1", Hardware: []Device{{"none", "0000:03:00.1"}, {"none", "0000:03:00.2"}}})
+	put(b, file,
+		Place{NetNS: ns.ID, Sandbox: "s1", Hardware: []BusDevice{{"none", "0000:03:00.1"}, {"none", "0000:03:00.2"}}})
 	took := func(name string, args ...string) time.Duration {
 		cmd := exec.CommandContext(b.Context(), name, args...)
 		cmd.Stdin = strings.NewReader(stateOf(os.Getpid(), sandboxAnnotations[0], "s1"))
@@ -257,7 +258,7 @@ func TestBondNeedsOneMember(t *testing.T) {
 	state, in := newContainer(t, "s1")
 	file := newFile(t)
 	root := t.TempDir()
-	in.Bonds = [][]Device{{{"pci", "0000:03:00.1"}, {"pci", "0000:04:00.1"}}}
+	in.Bonds = [][]BusDevice{{{"pci", "0000:03:00.1"}, {"pci", "0000:04:00.1"}}}
 	put(t, file, in)
 	second := filepath.Join(root, "bus/pci/devices/0000:04:00.1/net")
 	require.NoError(t, os.MkdirAll(second, 0o755))

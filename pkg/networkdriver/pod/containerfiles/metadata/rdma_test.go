@@ -24,13 +24,13 @@ import (
 )
 
 type rdmaDevice struct {
-	devicetest.Device
+	devicetest.FakeDevice
 	name string
 }
 
 func (d rdmaDevice) Info() device.Info {
 	return device.Info{
-		Name: d.name, KernelIfName: d.name, ReadRDMADevice: func() rdma.Device { return rdma.Device{Name: d.name} },
+		Name: d.name, KernelIfName: d.name, ReadRDMADevice: func() rdma.IBDevice { return rdma.IBDevice{Name: d.name} },
 	}
 }
 
@@ -105,7 +105,7 @@ func TestGIDIndex(t *testing.T) {
 
 // sharedPort is a subinterface whose parent has the RDMA device.
 type sharedPort struct {
-	devicetest.Device
+	devicetest.FakeDevice
 	name, rdma string
 	link       device.LinkType
 }

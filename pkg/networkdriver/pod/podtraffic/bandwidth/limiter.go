@@ -93,7 +93,7 @@ func (l *Limiter) Run(ctx context.Context) {
 func obstacle(row *tables.DRAAllocation) *devicefit.Refusal {
 	limited := row.Config
 	limited.Joined = &types.Network{Bandwidth: types.Bandwidth{Egress: 1}}
-	d := devicefit.Device{IsBoundToUserspace: row.PreparedDevice.Link().IsZero()}
+	d := devicefit.Facts{IsBoundToUserspace: row.PreparedDevice.Link().IsZero()}
 	if refusals := devicefit.Check(limited, d).About(devicefit.Bandwidth); len(refusals) > 0 {
 		return &refusals[0]
 	}

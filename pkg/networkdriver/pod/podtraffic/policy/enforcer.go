@@ -252,7 +252,7 @@ func hasLink(row *tables.DRAAllocation) bool {
 }
 
 func deviceBypass(row *tables.DRAAllocation) string {
-	return devicefit.PolicyBypass(row.Config, devicefit.Device{IsBoundToUserspace: !hasLink(row)})
+	return devicefit.PolicyBypass(row.Config, devicefit.Facts{IsBoundToUserspace: !hasLink(row)})
 }
 
 // fetch gets from the API server what enforce needs for the interface. It makes no request if nothing is missing.
