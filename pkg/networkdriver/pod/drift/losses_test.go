@@ -183,7 +183,7 @@ func TestLossWhileTheAgentWasStoppedIsReported(t *testing.T) {
 func TestDerivedRouteOfAConvertedNetworkReturns(t *testing.T) {
 	f := setupLosses(t, podtest.WithAddresses(false, podtest.Route("192.0.0.0/16", "192.0.2.1", 0)))
 	kept := nic.Address{Local: netip.MustParseAddr("192.0.2.10"), PrefixLen: 24, Valid: nic.Forever}
-	f.device.Device = podtest.Addressed{f.dev, nic.Addressing{Addresses: []nic.Address{kept}}}
+	f.device.Device = podtest.Addressed{FakeDevice: f.dev, Own: nic.Addressing{Addresses: []nic.Address{kept}}}
 	f.device.Config = types.DeviceConfig{
 		KeepAddresses: true, CNI: &types.CNIConfig{Plugin: types.PluginAMDHostDevice},
 		Joined: &types.Network{Derive: &policyroute.Config{NexthopOffset: 1, DstPrefixLen: 16}},

@@ -38,7 +38,7 @@ func (f *fixture) own(dev podtest.FakeDevice, addrs []string, routes ...netlink.
 		r.LinkIndex = link.Attrs().Index
 		require.NoError(f.host.TB, f.host.RouteAdd(&r))
 	}
-	return podtest.Addressed{f.host.Prepared(dev, dev.Name), f.addressing(dev.Name)}
+	return podtest.Addressed{FakeDevice: f.host.Prepared(dev, dev.Name), Own: f.addressing(dev.Name)}
 }
 
 func (f *fixture) addressing(name string) nic.Addressing {
