@@ -21,7 +21,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-
 // harm is a reason to take a device out of its pod.
 type harm string
 

@@ -16,7 +16,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-
 func TestRoutesThatFollowThePodAreNoWarning(t *testing.T) {
 	for cause, warns := range map[error]bool{routing.ErrRoutesOutdated: false, nil: true} {
 		var log strings.Builder

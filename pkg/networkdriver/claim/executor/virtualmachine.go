@@ -13,7 +13,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-
 func (e *Executor) guestOf(row *tables.DRAAllocation) types.Guest {
 	switch vm := e.deps.VM(row.PodUID); {
 	case vm.LacksPodNetwork:
