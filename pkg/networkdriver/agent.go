@@ -31,20 +31,20 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/usage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/subinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/subinterface/ciliumvlan"
-	"github.com/cilium/networkdriver/pkg/networkdriver/node/clusterview"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/controller"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/debug"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodeconfig"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodeconfig/ciliumnode"
-	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/clusterview"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/bandwidth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/firewall"
@@ -200,7 +200,7 @@ func newAgent(p Params) (_ *agent, err error) {
 	phases := phase.NewTracker()
 	cluster := &clusterview.View{HasClusterCIDRs: flags.ClusterCIDRs != ""}
 	a.Controller = controller.New(controller.Params{
-		State: nodestate.State{
+		State: usage.State{
 			NodeName: flags.NodeName, DB: p.DB, Devices: p.Devices, Allocations: p.Allocations, Reports: p.Reports,
 			Faults: p.Faults, Entries: p.Journal, Pools: &pools.Applied{},
 			DefaultParents: subinterface.DefaultDevices, IsOn: subinterface.IsOn,

@@ -29,6 +29,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/dhcp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/slaac"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/usage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicehealth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/discovery"
@@ -38,7 +39,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/subinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/controller"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/footprint"
-	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/metadata"
@@ -74,7 +74,7 @@ var nicOwners = ownership.NICs{Dir: nicowner.Default}
 // session holds the components that depend on the driver's name. It lasts until the agent stops.
 type session struct {
 	controller.Session
-	nodestate.State
+	usage.State
 	agent *agent
 	log   *slog.Logger
 
@@ -338,7 +338,7 @@ func (s *session) buildAllocation(managers []device.Manager, addresses addressin
 		Logger: s.log, Executor: exec, Claims: s.Returning, Managers: managers, Observer: s.writer,
 		Journal: s.Journal, DriverName: driver, NodeName: s.NodeName, BootID: a.bootID, Reservations: s.Reservations,
 		Networks: addresses.resolver, Pools: s.Pools, Classes: classes, Addresses: s.IPAM, Restored: s.noteRestored,
-		NICs: func(names []string) (wishes.NodeFacts, error) { return nodestate.ReadNICs(s.log, names, nil) },
+		NICs: func(names []string) (wishes.NodeFacts, error) { return usage.ReadNICs(s.log, names, nil) },
 	})
 	s.Startup = &allocation.Startup{
 		Restorer: restorer, Journal: s.Journal, Mover: s.mover, Pods: s.listPods, FromLast: fromLast,

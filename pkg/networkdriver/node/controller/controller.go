@@ -31,15 +31,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/usage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
-	"github.com/cilium/networkdriver/pkg/networkdriver/node/clusterview"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/devicecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodeconfig"
-	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/clusterview"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/metadata"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/bandwidth"
@@ -55,7 +55,7 @@ const reportInterval = 250 * time.Millisecond
 
 // Params are the dependencies of a [Controller].
 type Params struct {
-	nodestate.State
+	usage.State
 	Logger *slog.Logger
 	// PriorityClient is for requests that kubelet or the runtime wait for.
 	Clientset, PriorityClient kubernetes.Interface

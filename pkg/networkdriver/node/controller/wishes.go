@@ -14,8 +14,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/usage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
-	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 )
 
@@ -70,7 +70,7 @@ func (c *Controller) refresh(m *merger, watch *statedb.WatchSet) bool {
 		now = m.node
 		if scanned := c.Reports.Revision(txn); now.NICs == nil || scanned != m.scanned || m.isRestored != wasRestored ||
 			concurrency.IsClosed(m.reread) {
-			if read, err := nodestate.ReadNICs(c.Logger, wishes.Names(m.config), use.Prepared); err != nil {
+			if read, err := usage.ReadNICs(c.Logger, wishes.Names(m.config), use.Prepared); err != nil {
 				c.Logger.Warn("Cannot resolve the names of the NICs that networks ask for", "error", err)
 			} else {
 				now = read

@@ -23,8 +23,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/admission/consumers"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/dra"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/usage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
-	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -38,7 +38,7 @@ func startingController(t *testing.T, claims ...kubetypes.NamespacedName) (*Cont
 	require.NoError(t, err)
 	c := New(Params{
 		Logger: slog.New(slog.DiscardHandler), PriorityClient: client, Phases: phase.NewTracker(),
-		State: nodestate.State{DB: db, Allocations: allocations, Pools: &pools.Applied{}},
+		State: usage.State{DB: db, Allocations: allocations, Pools: &pools.Applied{}},
 	})
 	c.session = &Session{Consumers: &consumers.Checker{}, Reservations: &pools.Reservations{}}
 	c.Phases.Complete(phase.Alone, phase.Started, phase.Locked)

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-// Package nodestate answers questions about the node's devices from the agent's tables, so that the components which
+// Package usage answers who uses the node's devices, from the agent's tables, so that the components which
 // ask need not know those tables. It also keeps the owner files of NICs in line with the prepared devices.
-package nodestate
+package usage
 
 import (
 	"log/slog"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package nodestate
+package usage
 
 import (
 	"log/slog"
