@@ -15,7 +15,9 @@ import (
 // NetworkData describes the device's interface in its pod, or returns nil. For a device without an interface, it
 // returns the addresses that the pod's program has to use.
 func (a *DRAAllocation) NetworkData() *resourceapi.NetworkDeviceData {
-	if c := a.Config; c.Userspace || (c.MAC != "" || c.VirtualMachine() != nil) && a.PreparedDevice.Link().IsZero() {
+	c := a.Config
+	hasGivenMAC := c.MAC != "" || c.VirtualMachine() != nil
+	if c.Userspace || (hasGivenMAC && a.PreparedDevice.Link().IsZero()) {
 		mac := cmp.Or(c.MAC, a.PreparedDevice.HostState().MAC, device.InfoOf(a.PreparedDevice).MAC)
 		data := &resourceapi.NetworkDeviceData{HardwareAddress: mac}
 		if n := c.InPod(); n != nil {

@@ -61,14 +61,14 @@ func (w *wanted) annotationError(err error) error {
 
 // joinError names what the user must correct after an error of [Join]: the pod's annotation or the claim's request.
 func (w *wanted) joinError(err error) error {
-	annotated := cmp.Or(w.config.Annotated, &types.Annotated{}).Addresses
+	annotated := w.config.Annotated
 	refused, isRefused := errors.AsType[ipam.StaticIPError](err)
-	if isRefused && slices.Contains(annotated, w.config.Addresses[refused.Index]) {
+	if isRefused && annotated != nil && slices.Contains(annotated.Addresses, w.config.Addresses[refused.Index]) {
 		return w.annotationError(refused.Cause)
 	}
 	err = fmt.Errorf("request %q: %w", w.request, err)
 	// An address annotation can still supply a missing address, or select the subnet that a route needs.
-	if errors.Is(err, ipam.ErrOnlyStatic) || !isRefused && len(w.config.Routes) > 0 {
+	if errors.Is(err, ipam.ErrOnlyStatic) || (!isRefused && len(w.config.Routes) > 0) {
 		return problem.Refusal(err)
 	}
 	return permanentError{err}

@@ -38,14 +38,19 @@ func (c *Checker) ChoosePod(claim *resourceapi.ResourceClaim, rows []*tables.DRA
 	case len(consumers) == 1:
 		return consumers[0], nil
 	}
-	has := func(row func(*tables.DRAAllocation) bool) int {
-		return slices.IndexFunc(consumers, func(pod resourceapi.ResourceClaimConsumerReference) bool {
-			return slices.ContainsFunc(rows, func(r *tables.DRAAllocation) bool { return r.PodUID == pod.UID && row(r) })
-		})
-	}
-	holder := has(func(*tables.DRAAllocation) bool { return true })
-	if i := has(func(r *tables.DRAAllocation) bool { return r.State.Held() }); i >= 0 {
-		return consumers[i], nil
+	holder := -1 // the first pod that has a device of the claim
+	for i, pod := range consumers {
+		for _, row := range rows {
+			if row.PodUID != pod.UID {
+				continue
+			}
+			if row.State.Held() {
+				return pod, nil
+			}
+			if holder < 0 {
+				holder = i
+			}
+		}
 	}
 	sandboxes := c.LiveSandboxes(claim.Namespace)
 	runs := func(pod resourceapi.ResourceClaimConsumerReference) bool {
@@ -57,7 +62,10 @@ func (c *Checker) ChoosePod(claim *resourceapi.ResourceClaim, rows []*tables.DRA
 	if i := slices.IndexFunc(consumers, runs); i >= 0 {
 		return consumers[i], nil
 	}
-	return consumers[max(holder, 0)], nil
+	if holder >= 0 {
+		return consumers[holder], nil
+	}
+	return consumers[0], nil
 }
 
 // LiveSandboxes returns the sandboxes of the namespace's pods that devices can be attached to.

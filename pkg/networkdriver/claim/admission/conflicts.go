@@ -166,7 +166,10 @@ func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimCons
 				w.request, w.name, w.pool, now).
 				Fix("make the pool's filter match it again, or delete the pod to get another device")
 		}
-		if err := cmp.Or(c.checkWish(w), checkUntagged(c.Pools, w)); err != nil {
+		if err := c.checkWish(w); err != nil {
+			return err
+		}
+		if err := checkUntagged(c.Pools, w); err != nil {
 			return err
 		}
 		if err := c.checkRDMA(w, device.InfoOf(w.entry.Dev).RDMADevice()); err != nil {

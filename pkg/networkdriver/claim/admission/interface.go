@@ -33,9 +33,12 @@ func withPreferredRoutes(n *types.Network, routes []types.Route) (*types.Network
 		if leased(*r) {
 			continue
 		}
-		subnets := slices.DeleteFunc(slices.Clone(offer.Subnets), func(s types.Subnet) bool {
-			return s.Prefix.Addr().Is4() != r.To.Addr().Is4()
-		})
+		var subnets []types.Subnet
+		for _, s := range offer.Subnets {
+			if s.Prefix.Addr().Is4() == r.To.Addr().Is4() {
+				subnets = append(subnets, s)
+			}
+		}
 		if len(subnets) == 0 {
 			return nil, problem.Errorf("routes[%d]: the network has no %s subnet for this node",
 				i, types.FamilyOf(r.To.Addr())).
@@ -44,14 +47,21 @@ func withPreferredRoutes(n *types.Network, routes []types.Route) (*types.Network
 		r.OnLink = !slices.ContainsFunc(subnets, func(s types.Subnet) bool { return s.Prefix.Contains(r.Via) })
 		for _, s := range subnets {
 			_, applies := s.Route(*r)
-			if !applies || ipspec.IsNetworkOrBroadcast(r.Via, s.Prefix) || s.Certain && s.Addresses.Contains(r.Via) {
+			if !applies || ipspec.IsNetworkOrBroadcast(r.Via, s.Prefix) || (s.Certain && s.Addresses.Contains(r.Via)) {
 				return nil, fmt.Errorf("routes[%d].via: must be the address of a router for subnet %s", i, s.Prefix)
 			}
 		}
 	}
-	offer.Routes = append(slices.DeleteFunc(slices.Clone(offer.Routes), func(own types.Route) bool {
-		return own.Preferred && slices.ContainsFunc(routes, func(r types.Route) bool { return r.To == own.To })
-	}), slices.DeleteFunc(routes, leased)...)
+	offer.Routes = slices.Clone(offer.Routes)
+	for _, r := range routes {
+		isReplaced := func(own types.Route) bool { return own.Preferred && own.To == r.To }
+		offer.Routes = slices.DeleteFunc(offer.Routes, isReplaced)
+	}
+	for _, r := range routes {
+		if !leased(r) {
+			offer.Routes = append(offer.Routes, r)
+		}
+	}
 	joined := *n
 	joined.Offer = &offer
 	return &joined, nil
@@ -92,7 +102,8 @@ func needsUserspace(config types.DeviceConfig, dev types.Device) bool {
 		return false
 	}
 	n := config.InPod()
-	return config.MTU() != 0 || n != nil && (n.Offer != nil || len(n.Addresses) > 0 || len(n.Routes) > 0)
+	hasIPSettings := n != nil && (n.Offer != nil || len(n.Addresses) > 0 || len(n.Routes) > 0)
+	return config.MTU() != 0 || hasIPSettings
 }
 
 // checkInterface refuses settings of the pod's interface that conflict with each other, the device or the node.

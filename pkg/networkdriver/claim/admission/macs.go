@@ -118,7 +118,7 @@ func (c *Checker) isMACInUse(txn statedb.ReadTxn, claim tables.ClaimRef, w *want
 
 func hasMAC(row *tables.DRAAllocation, mac string) bool {
 	return row.Config.MAC == mac || row.PreparedDevice.HostState().MAC == mac ||
-		row.Attachment != nil && row.Attachment.MAC == mac
+		(row.Attachment != nil && row.Attachment.MAC == mac)
 }
 
 func overlap(a, b []string) bool {

@@ -29,7 +29,7 @@ func numberInterfaces(claim *resourceapi.ResourceClaim, devices []*wanted) {
 		if c.Bond != nil || c.Driver != "" || c.AllocateOnly || w.asked.ByClaim.PodIfName != "" {
 			continue
 		}
-		if c.PodIfName != "" || c.Numbered != nil || fromLimits && !w.isOnRail() && len(sharedRoutes(c)) > 0 {
+		if c.PodIfName != "" || c.Numbered != nil || (fromLimits && !w.isOnRail() && len(sharedRoutes(c)) > 0) {
 			key := sameInterface{w.asked.Class, c.Network, c.PodIfName}
 			groups[key] = append(groups[key], w)
 			if len(groups[key]) == 1 {
@@ -39,7 +39,8 @@ func numberInterfaces(claim *resourceapi.ResourceClaim, devices []*wanted) {
 	}
 	for _, key := range order {
 		for i, w := range groups[key] {
-			if len(groups[key]) == 1 || w.row != nil && !w.row.State.Releasing() {
+			isPrepared := w.row != nil && !w.row.State.Releasing()
+			if len(groups[key]) == 1 || isPrepared {
 				continue
 			}
 			w.config.Numbered = &types.Numbered{Index: i}

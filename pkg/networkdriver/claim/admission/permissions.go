@@ -173,7 +173,11 @@ func newPermission(pools Pools, classes Classes, driver string) *permission {
 // in the allocation must match the DeviceClass, as far as package classchange requires.
 func (p *permission) check(ctx context.Context, pool string, asked Asked) error {
 	byClaim := asked.ByClaim.BeyondCNIOf(asked.byClass())
-	if err := cmp.Or(mayAsk(p.pools, pool, byClaim, asked.Network != ""), checkClassNetwork(asked)); err != nil {
+	err := mayAsk(p.pools, pool, byClaim, asked.Network != "")
+	if err == nil {
+		err = checkClassNetwork(asked)
+	}
+	if err != nil {
 		return problem.InvalidClaim.Wrap(fmt.Errorf("parameters: %w", err))
 	}
 	rule, _ := p.pools.ClaimParameters(pool)
@@ -260,7 +264,7 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 			w.config.Joined = withoutAddresses(network)
 			continue
 		}
-		if network.Offer != nil && network.Offer.Reserve || network.SLAAC != nil && network.SLAAC.Reuse {
+		if (network.Offer != nil && network.Offer.Reserve) || (network.SLAAC != nil && network.SLAAC.Reuse) {
 			network.Reservation = new(w.position)
 		}
 		if rule, _ := c.Pools.ClaimParameters(w.pool); network.Offer != nil {

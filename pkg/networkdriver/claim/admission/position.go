@@ -46,8 +46,13 @@ func isFromLimits(claim *resourceapi.ResourceClaim) bool {
 func wasPreparedAt(claim *resourceapi.ResourceClaim, result resourceapi.DeviceRequestAllocationResult,
 	position v2alpha1.AddressReservation) bool {
 	n := claiminfo.RecordOf(claim, result).Config.Joined
-	return n != nil && (n.Reservation != nil && *n.Reservation == position ||
-		n.VirtualMachine != nil && n.VirtualMachine.Interface == guestPosition(position))
+	if n == nil {
+		return false
+	}
+	if n.Reservation != nil && *n.Reservation == position {
+		return true
+	}
+	return n.VirtualMachine != nil && n.VirtualMachine.Interface == guestPosition(position)
 }
 
 func guestPosition(p v2alpha1.AddressReservation) string {

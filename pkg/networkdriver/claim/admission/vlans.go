@@ -77,13 +77,14 @@ func (w *wanted) query(gets func(vlan int) bool) ipam.VLANQuery {
 // are none. A device without a VLAN has VLAN 0.
 func chosenVLANs(asked Asked) func(vlan int) bool {
 	class := asked.byClass()
-	isGiven := class.Vlan != nil && class.VLAN() == asked.VLAN() || class.KeepAddresses && asked.VLAN() == 0
+	isGiven := (class.Vlan != nil && class.VLAN() == asked.VLAN()) || (class.KeepAddresses && asked.VLAN() == 0)
 	chooses := asked.Network == "" && !isGiven && (asked.BridgePort == nil || !asked.BridgePort.TaggedOnly)
 	if !chooses && !isTrunk(asked.ByClaim) {
 		return nil
 	}
 	return func(vlan int) bool {
-		return (chooses && vlan == asked.VLAN() || inTrunk(asked.DeviceConfig, vlan)) && !inTrunk(class, vlan)
+		isAsked := (chooses && vlan == asked.VLAN()) || inTrunk(asked.DeviceConfig, vlan)
+		return isAsked && !inTrunk(class, vlan)
 	}
 }
 

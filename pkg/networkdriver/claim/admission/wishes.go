@@ -4,7 +4,6 @@
 package admission
 
 import (
-	"cmp"
 	"errors"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -43,9 +42,9 @@ func checkDevice(merged *wishes.Merged, wish *v2alpha1.Wish, pool string, d type
 func (c *Checker) poolFor(w *wanted) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
 	pool := c.Pool(w.pool)
 	pool.Claims, _ = c.Pools.ClaimParameters(w.pool)
-	if own := cmp.Or(w.wish, &v2alpha1.Wish{}); pool.Wished {
-		pool.AllowVFIO = own.AllowVFIO
-		pool.AllowSharedRDMA = own.AllowSharedRDMA
+	if pool.Wished {
+		pool.AllowVFIO = w.wish != nil && w.wish.AllowVFIO
+		pool.AllowSharedRDMA = w.wish != nil && w.wish.AllowSharedRDMA
 	}
 	return pool
 }

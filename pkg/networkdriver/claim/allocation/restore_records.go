@@ -65,7 +65,11 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 			continue
 		}
 		if pools.IsPFShare(result) {
-			name = cmp.Or(journaledVF(journaled, claim.UID, name), claiminfo.RecordedVFOf(claim, result).Name, name)
+			if vf := journaledVF(journaled, claim.UID, name); vf != "" {
+				name = vf
+			} else if vf := claiminfo.RecordedVFOf(claim, result).Name; vf != "" {
+				name = vf
+			}
 		}
 		noted := journaled[name]
 		if noted != nil && noted.ClaimUID == claim.UID {

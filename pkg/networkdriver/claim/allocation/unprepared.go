@@ -36,7 +36,10 @@ func (r *Restorer) hasOnlyFormerRecords(claim *resourceapi.ResourceClaim) (found
 			return false
 		}
 		record, err := types.DecodeRecord(entry.Data.Raw)
-		if err != nil || record.BootID == r.BootID && (mayHaveEntry || record.Journal != r.Journal.ID()) {
+		if err != nil {
+			return false
+		}
+		if record.BootID == r.BootID && (mayHaveEntry || record.Journal != r.Journal.ID()) {
 			return false
 		}
 		found = true

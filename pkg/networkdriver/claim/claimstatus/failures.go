@@ -33,7 +33,10 @@ func (w *Writer) isGone(ctx context.Context, client ClaimClient, claim tables.Cl
 		return true
 	case apierrors.IsConflict(err), apierrors.IsInvalid(err):
 		present, err := client.GetClaim(ctx, claim.Namespace, claim.Name)
-		return apierrors.IsNotFound(err) || err == nil && (present.UID != claim.UID || !claiminfo.IsAllocatedOn(present, w.DriverName, w.NodeName))
+		if err != nil {
+			return apierrors.IsNotFound(err)
+		}
+		return present.UID != claim.UID || !claiminfo.IsAllocatedOn(present, w.DriverName, w.NodeName)
 	default:
 		return false
 	}

@@ -132,7 +132,8 @@ func (h deviceHealth) withRemarks(remarks tables.Remarks) deviceHealth {
 func (h deviceHealth) withLoss(a *types.Attachment) deviceHealth {
 	mayWork := slices.Contains([]types.Cause{types.CauseSlowLink, types.CauseMTUChanged, types.CauseVLANMaybeFiltered},
 		types.Cause(h.Reason))
-	if a == nil || a.Loss.Reason == "" || h.Status == metav1.ConditionFalse && !mayWork {
+	stopsAllTraffic := h.Status == metav1.ConditionFalse && !mayWork
+	if a == nil || a.Loss.Reason == "" || stopsAllTraffic {
 		return h
 	}
 	return deviceHealth{metav1.ConditionFalse, a.Loss.Reason, problem.Truncate(a.Loss.Message, maxMessageLen)}

@@ -6,7 +6,6 @@
 package claimstatus
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -355,7 +354,9 @@ func (w *Writer) statusesOf(rows []*tables.DRAAllocation) ([]deviceStatus, error
 		row := byName[types.ShareName(s.Device, s.Share)]
 		s.Health = w.presentHealth(row, rows)
 		s.Drops = w.dropsOf(row, rows)
-		s.Conflicts = cmp.Or(w.allocatedTwice(row), s.Conflicts)
+		if twice := w.allocatedTwice(row); twice != "" {
+			s.Conflicts = twice
+		}
 	}
 	return statuses, nil
 }

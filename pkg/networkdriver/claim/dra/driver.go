@@ -105,6 +105,7 @@ type Driver struct {
 func New(p Params) *Driver {
 	required.Fields(p)
 	state := &tracker{}
+	// The writer is the first to notice an API server that drops taints. It closes this channel for the publisher.
 	taintless := make(chan struct{})
 	writer := &sliceWriter{
 		log: p.Logger, client: p.Client, driver: p.Config.DriverName, node: p.Config.NodeName,
@@ -125,7 +126,8 @@ func New(p Params) *Driver {
 			log: p.Logger, db: p.DB, devices: p.Devices, allocations: p.Allocations, faults: p.Faults,
 			taintless: taintless, table: p.Pools, reservations: p.Reservations, wishes: p.Wishes,
 			node: p.Config.NodeName, describer: pools.NewDescriber(p.Config.NodeName),
-			state: state, metrics: p.Metrics, waitForAccess: writer.waitForAccess, features: writer.features, write: writer.write,
+			state: state, metrics: p.Metrics,
+			waitForAccess: writer.waitForAccess, features: writer.features, write: writer.write,
 		},
 	}
 }
@@ -154,23 +156,29 @@ func (d *Driver) Run(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var publishing sync.WaitGroup
-	var ended error
+	var publishErr error
 	defer func() {
 		cancel(nil)
 		publishing.Wait()
 		d.writer.stop()
-		if ended != nil { // wait until the writer has stopped, because its last success would clear the problem
-			d.state.setProblem(problemOf(ended))
+		// The writer has to stop first, because its last success would clear the problem.
+		if publishErr != nil {
+			d.state.setProblem(problemOf(publishErr))
 		}
 	}()
-	var once sync.Once
 	publish := func() {
 		if err := d.publisher.run(ctx); ctx.Err() == nil {
-			ended = err
+			publishErr = err
 			cancel(fmt.Errorf("publish ResourceSlices: %w", err))
 		}
 	}
+	startPublishing := sync.OnceFunc(func() { publishing.Go(panics.Guard(publish)) })
+	return d.stayRegistered(ctx, startPublishing)
+}
 
+// stayRegistered registers with kubelet, and again after each loss, until the context ends or all attempts of one
+// registration fail. It calls registered after each success.
+func (d *Driver) stayRegistered(ctx context.Context, registered func()) error {
 	retry := concurrency.NewBackoff(d.config.RetryInterval, max(d.config.RetryInterval, maxLossBackoff))
 	for {
 		server, err := d.register(ctx)
@@ -180,7 +188,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		once.Do(func() { publishing.Go(panics.Guard(publish)) })
+		registered()
 
 		since := time.Now()
 		lost := server.watch(ctx)

@@ -4,7 +4,6 @@
 package dra
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -227,7 +226,13 @@ func (w *sliceWriter) syncDone(pool string, failed bool) {
 // problem returns the error to report. A failed write takes precedence. If several pools have errors, it returns that
 // of the alphabetically first pool. The caller holds w.mu.
 func (w *sliceWriter) problem() error {
-	return cmp.Or(first(w.failing), w.losses.problem(), first(w.dropped))
+	if err := first(w.failing); err != nil {
+		return err
+	}
+	if err := w.losses.problem(); err != nil {
+		return err
+	}
+	return first(w.dropped)
 }
 
 // refresh reports the current problem.
@@ -241,7 +246,8 @@ func first(errs map[string]error) error {
 	if len(errs) == 0 {
 		return nil
 	}
-	return errs[slices.Min(slices.Collect(maps.Keys(errs)))]
+	names := slices.Sorted(maps.Keys(errs))
+	return errs[names[0]]
 }
 
 // report records the problem for the NodeConfig's status, and logs it if it is new.

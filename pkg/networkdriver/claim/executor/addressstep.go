@@ -83,7 +83,7 @@ func (e *Executor) waitsForNetwork(row *tables.DRAAllocation) bool {
 // not answer for an address that a step has yet to confirm, and a bond's addresses belong to none of its members. A
 // confirmed lease has yet to be applied.
 func (e *Executor) configuresAfterMove(row *tables.DRAAllocation) bool {
-	return row.Config.Bond != nil || e.waitsForNetwork(row) || row.Config.Lease() != nil && e.isConfirmed(row)
+	return row.Config.Bond != nil || e.waitsForNetwork(row) || (row.Config.Lease() != nil && e.isConfirmed(row))
 }
 
 func withoutAddresses(config types.DeviceConfig) types.DeviceConfig {

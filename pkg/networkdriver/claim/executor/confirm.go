@@ -11,7 +11,6 @@ package executor
 // results in the rows that it has already read.
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,9 +77,14 @@ func (e *Executor) ConfirmAddresses(ctx context.Context, claim kubetypes.UID, sa
 	for range cap(answers) {
 		select {
 		case answer := <-answers:
-			err = cmp.Or(err, answer)
+			if err == nil {
+				err = answer
+			}
 		case <-ctx.Done():
-			return cmp.Or(err, ctx.Err())
+			if err != nil {
+				return err
+			}
+			return ctx.Err()
 		}
 	}
 	return err
@@ -250,7 +254,7 @@ func (e *Executor) canConfirm(ctx context.Context, row *tables.DRAAllocation, ha
 	ctx, cancel := e.deps.Clock.WithTimeout(ctx, forwardingTime)
 	defer cancel()
 	err := e.deps.Leases.AwaitCarrier(ctx, row.Attachment)
-	return !packet.IsNotReady(err) || errors.Is(err, packet.ErrNoCarrier) && hasSource
+	return !packet.IsNotReady(err) || (errors.Is(err, packet.ErrNoCarrier) && hasSource)
 }
 
 // awaitConfirmations waits for the confirmations that were running when the moves began, and stores their results in

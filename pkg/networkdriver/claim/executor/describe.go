@@ -47,8 +47,12 @@ func (e *Executor) recordLink(m *move, s types.Sandbox, found *types.Attachment)
 // beforeRestart returns the link's addresses that its claim had before the agent's restart. It returns nil if there are
 // none, as in a sandbox that was created meanwhile.
 func beforeRestart(row *tables.DRAAllocation, found *types.Attachment) *types.Attachment {
-	ips := slices.DeleteFunc(slices.Clone(found.IPs),
-		func(ip string) bool { return !slices.Contains(row.FormerIPs, ip) })
+	var ips []string
+	for _, ip := range found.IPs {
+		if slices.Contains(row.FormerIPs, ip) {
+			ips = append(ips, ip)
+		}
+	}
 	if len(ips) == 0 {
 		return nil
 	}

@@ -177,9 +177,12 @@ func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 		if seen[row.PodUID] || e.Attaching(row.PodUID) {
 			continue
 		}
-		if found.Drift != nil && !isIdle(row, found.Drift) ||
-			row.Error != "" || found.NeedsRestore || found.IsOutdated && e.mayDescribe(row) || e.clockChanged(row) ||
-			!found.InPod && (e.linkMisplaced(ctx, row) || e.sandboxGone(ctx, row)) {
+		if (found.Drift != nil && !isIdle(row, found.Drift)) ||
+			row.Error != "" ||
+			found.NeedsRestore ||
+			(found.IsOutdated && e.mayDescribe(row)) ||
+			e.clockChanged(row) ||
+			(!found.InPod && (e.linkMisplaced(ctx, row) || e.sandboxGone(ctx, row))) {
 			seen[row.PodUID] = true
 			suspects = append(suspects, row)
 		}
@@ -241,10 +244,15 @@ func (e *Executor) RepairPod(ctx context.Context, pod kubetypes.UID,
 	}
 	// Return a link to the host if the detach failed when its sandbox stopped, or if the runtime never reported the
 	// stop.
-	left := slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool {
+	left := false
+	for _, row := range rows {
 		inKnown := slices.ContainsFunc(known, func(s types.Sandbox) bool { return attachedTo(row, s.ID) })
-		return row.Attachment != nil && row.Error != "" && !inKnown || e.sandboxGone(ctx, row)
-	})
+		detachFailed := row.Attachment != nil && row.Error != "" && !inKnown
+		if detachFailed || e.sandboxGone(ctx, row) {
+			left = true
+			break
+		}
+	}
 	if len(living) > 0 || left {
 		missing, err := e.reconcilePod(ctx, rows, living)
 		return errors.Join(err, e.attachMissing(ctx, missing, living))

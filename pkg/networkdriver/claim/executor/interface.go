@@ -136,7 +136,7 @@ func withLeasedAddress(a *types.Attachment, former *types.Lease, config types.De
 		if former == nil && prefix.Addr().Is4() && !slices.Contains(config.InPod().Addresses, prefix) {
 			return true
 		}
-		return former != nil && prefix == former.Address || lease != nil && prefix == lease.Address
+		return (former != nil && prefix == former.Address) || (lease != nil && prefix == lease.Address)
 	})
 	if lease != nil {
 		a.IPs = slices.Insert(a.IPs, 0, lease.Address.String())

@@ -4,7 +4,6 @@
 package executor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -151,7 +150,13 @@ func (e *Executor) setUpAll(ctx context.Context, rows []*tables.DRAAllocation) (
 			errs[i] = fmt.Errorf("request %q: set up device %s: %w", row.Request, row.DeviceName, err)
 		}
 	})
-	return slices.DeleteFunc(done, func(row *tables.DRAAllocation) bool { return row == nil }), cmp.Or(errs...)
+	done = slices.DeleteFunc(done, func(row *tables.DRAAllocation) bool { return row == nil })
+	for _, err := range errs {
+		if err != nil {
+			return done, err
+		}
+	}
+	return done, nil
 }
 
 // setUp writes the device's original state to the journal, allocates its addresses and sets it up. After a failure it

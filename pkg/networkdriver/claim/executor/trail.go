@@ -43,7 +43,10 @@ func (e *Executor) logAddresses(before, after *tables.DRAAllocation) {
 	if had == has {
 		return
 	}
-	row := cmp.Or(after, before)
+	row := after
+	if row == nil {
+		row = before
+	}
 	log := e.log.With("pod", row.Pod(), "podUID", row.PodUID, "network", row.Config.Network, "device", row.DeviceName)
 	switch {
 	case had == addresses{}:

@@ -79,18 +79,19 @@ func (o *ownPrefixes) save(ctx context.Context) error {
 // subnet.
 func (o *ownPrefixes) resolve(subnets []v2alpha1.NetworkSubnet, parent string) ([]v2alpha1.NetworkSubnet, error) {
 	var resolved []v2alpha1.NetworkSubnet
-	problems := map[bool]error{} // by IP family; true is IPv4
+	problems := map[types.Family]error{}
 	for _, subnet := range subnets {
 		own, err := o.partsOf(subnet, parent)
 		resolved = append(resolved, own...)
-		if ipv4 := subnet.Prefix().Addr().Is4(); problems[ipv4] == nil || errors.Is(problems[ipv4], errNoParentAddress) {
-			problems[ipv4] = err
+		family := types.FamilyOf(subnet.Prefix().Addr())
+		if problems[family] == nil || errors.Is(problems[family], errNoParentAddress) {
+			problems[family] = err
 		}
 	}
 	for _, subnet := range resolved {
-		delete(problems, subnet.Prefix().Addr().Is4())
+		delete(problems, types.FamilyOf(subnet.Prefix().Addr()))
 	}
-	return resolved, errors.Join(problems[true], problems[false])
+	return resolved, errors.Join(problems[types.IPv4], problems[types.IPv6])
 }
 
 // partsOf returns the parts of a subnet that a device can use, or an error if there are none.

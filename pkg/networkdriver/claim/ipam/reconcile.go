@@ -25,13 +25,23 @@ import (
 func (al *Allocator) prune(objects []v2alpha1.CiliumNetworkDriverAddress) {
 	al.mu.Lock()
 	defer al.mu.Unlock()
-	maps.DeleteFunc(al.pendingRelease, func(d claimDevice, _ bool) bool {
-		return !slices.ContainsFunc(objects, func(o v2alpha1.CiliumNetworkDriverAddress) bool {
-			return slices.ContainsFunc(al.ownUsers(&o), func(u v2alpha1.AddressUser) bool {
-				return u.Claim.UID == string(d.claim) && u.Device == d.device
-			})
-		})
-	})
+	for d := range al.pendingRelease {
+		if !al.usesAny(d, objects) {
+			delete(al.pendingRelease, d)
+		}
+	}
+}
+
+// usesAny reports whether one of the Address objects lists the device as a user on this node.
+func (al *Allocator) usesAny(d claimDevice, objects []v2alpha1.CiliumNetworkDriverAddress) bool {
+	for i := range objects {
+		for _, user := range al.ownUsers(&objects[i]) {
+			if user.Claim.UID == string(d.claim) && user.Device == d.device {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // reconcileSoon wakes [Allocator.Run].

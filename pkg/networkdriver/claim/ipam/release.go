@@ -54,10 +54,17 @@ func (al *Allocator) isRetained(user v2alpha1.AddressUser) bool {
 // inUse reports whether the user's device has the address or is about to allocate it. A journal entry of another
 // claim or pod with the same address does not count, because that attempt found the address taken.
 func (al *Allocator) inUse(of v2alpha1.AddressUser, network string, addr netip.Addr) bool {
-	return slices.ContainsFunc(al.held(), func(row *tables.DRAAllocation) bool {
-		return row.Config.Network == network && string(row.ClaimUID) == of.Claim.UID && string(row.PodUID) == of.Pod.UID && row.DeviceName == of.Device &&
-			row.Config.Joined != nil && slices.ContainsFunc(row.Config.Joined.Addresses, func(a netip.Prefix) bool { return a.Addr() == addr })
-	})
+	for _, row := range al.held() {
+		isOfUser := string(row.ClaimUID) == of.Claim.UID && string(row.PodUID) == of.Pod.UID &&
+			row.DeviceName == of.Device
+		if !isOfUser || row.Config.Network != network || row.Config.Joined == nil {
+			continue
+		}
+		if slices.ContainsFunc(row.Config.Joined.Addresses, func(a netip.Prefix) bool { return a.Addr() == addr }) {
+			return true
+		}
+	}
+	return false
 }
 
 // mayBeUsed reports whether a device of this node may send from the address: the device has it, the address is

@@ -87,9 +87,9 @@ func withFamilyOf(n, other *types.Network) *types.Network {
 	i := slices.IndexFunc(n.Addresses, func(a netip.Prefix) bool { return a.Addr().Is4() == address.Addr().Is4() })
 	merged.Addresses[i] = address
 	if n.Addresses[i].Masked() != address.Masked() {
-		merged.Routes = append(slices.DeleteFunc(slices.Clone(n.Routes), func(r types.Route) bool {
-			return r.To.Addr().Is4() == address.Addr().Is4()
-		}), other.Routes...)
+		isOfFamily := func(r types.Route) bool { return r.To.Addr().Is4() == address.Addr().Is4() }
+		kept := slices.DeleteFunc(slices.Clone(n.Routes), isOfFamily)
+		merged.Routes = append(kept, other.Routes...)
 	}
 	return &merged
 }

@@ -26,7 +26,12 @@ func (r *Resolver) deviceSettings(network *v2alpha1.CiliumNetworkDriverNetworkSp
 		return n, nil
 	}
 	node := r.node()
-	own := slices.DeleteFunc(slices.Clone(spec.Subnets), func(s v2alpha1.NetworkSubnet) bool { return !s.Selects(node) })
+	var own []v2alpha1.NetworkSubnet
+	for _, s := range spec.Subnets {
+		if s.Selects(node) {
+			own = append(own, s)
+		}
+	}
 	if len(own) == 0 {
 		return nil, problem.Errorf("no subnet selects this node").Fix("check spec.subnets[].nodeSelector")
 	}

@@ -4,7 +4,6 @@
 package nri
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -270,7 +269,11 @@ func (h *Hooks) admit(pod *api.PodSandbox, s types.Sandbox, ctr *api.Container) 
 		devices = append(devices, device.GetName())
 	}
 	// CheckSandbox also runs for a refused container, because it detects a runtime that has CDI disabled.
-	return devices, cmp.Or(err, h.Devices.CheckSandbox(s, ctr.GetEnv(), devices))
+	sandboxErr := h.Devices.CheckSandbox(s, ctr.GetEnv(), devices)
+	if err != nil {
+		return devices, err
+	}
+	return devices, sandboxErr
 }
 
 // StopPodSandbox begins to return the devices in this sandbox to the host network namespace, but not those in a newer

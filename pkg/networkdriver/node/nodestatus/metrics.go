@@ -72,7 +72,11 @@ func (m *Metrics) Collectors() []prometheus.Collector {
 
 // ExportState exports whether the node only waits for a config, and its condition Degraded.
 func ExportState(m *Metrics, awaitsConfig bool, conditions []metav1.Condition) {
-	m.awaitingConfig.Set(map[bool]float64{true: 1}[awaitsConfig])
+	if awaitsConfig {
+		m.awaitingConfig.Set(1)
+	} else {
+		m.awaitingConfig.Set(0)
+	}
 	m.degraded.Reset()
 	c := meta.FindStatusCondition(conditions, v2alpha1.ConditionDegraded)
 	if c != nil && c.Status == metav1.ConditionTrue {

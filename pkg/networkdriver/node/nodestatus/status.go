@@ -233,7 +233,8 @@ func (v View) Status() v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 		AllocatedDevices:   int32(len(v.Allocations)),
 		Wishes:             v.wishes,
 	}
-	s.Features = slices.DeleteFunc(slices.Sorted(maps.Keys(v.Features)), func(name string) bool { return !v.Features[name] })
+	features := slices.Sorted(maps.Keys(v.Features))
+	s.Features = slices.DeleteFunc(features, func(name string) bool { return !v.Features[name] })
 	for _, r := range v.Reports {
 		s.Managers = append(s.Managers, v2alpha1.DeviceManagerStatus{
 			Manager: r.Manager.String(), Devices: int32(r.Devices), Skipped: int32(len(r.Skipped)),

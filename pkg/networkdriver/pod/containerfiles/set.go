@@ -222,7 +222,10 @@ func (g *group) remove() error {
 
 // SameError reports whether both errors are nil or have the same message.
 func SameError(a, b error) bool {
-	return a == nil && b == nil || a != nil && b != nil && a.Error() == b.Error()
+	if a == nil || b == nil {
+		return a == nil && b == nil
+	}
+	return a.Error() == b.Error()
 }
 
 // RepairLoop calls repair immediately and then every ten seconds, until the context is done. Meanwhile, [Set.Repair]

@@ -180,7 +180,7 @@ func (e *podEvents) lastChange(netns string) moment {
 	e.read()
 	namespace, isFollowed := e.namespaceOf[netns]
 	switch {
-	case e.socket == nil || netns != "" && !isFollowed:
+	case e.socket == nil || (netns != "" && !isFollowed):
 		return e.tick()
 	case isFollowed:
 		return max(e.complete, e.elsewhere, e.changed[namespace])

@@ -99,7 +99,7 @@ func (s *Survey) compare(m *links.Mover, host, pod *nic.Place, p types.Prepared)
 	next := h
 	next.at = s.events.now()
 	next.state = state
-	next.wasDown = h.wasDown || !state.up || h.at != 0 && s.wasDownSince(h, state)
+	next.wasDown = h.wasDown || !state.up || (h.at != 0 && s.wasDownSince(h, state))
 	if !next.wasDown {
 		next.removed = found.Names().Delete(found.Overwritten)
 		next.wasDown = found.Overwritten != ""
@@ -110,7 +110,7 @@ func (s *Survey) compare(m *links.Mover, host, pod *nic.Place, p types.Prepared)
 
 func (s *Survey) wasDownSince(earlier history, now linkState) bool {
 	down, certain := s.events.wentDownSince(earlier.at, now.link)
-	return down || !earlier.state.up || !certain && now.seemsCycledSince(earlier.state)
+	return down || !earlier.state.up || (!certain && now.seemsCycledSince(earlier.state))
 }
 
 // histories holds the history of each link. The zero value is empty.

@@ -209,7 +209,7 @@ func (s *Survey) read(m *links.Mover, d Subject, current pass) (v verdict) {
 			if err != nil {
 				return err
 			}
-			v.needsRestore = h.wasDown && h.state.up || found.loss() != d.Attachment.Loss
+			v.needsRestore = (h.wasDown && h.state.up) || found.loss() != d.Attachment.Loss
 		}
 		return routesErr
 	})

@@ -4,7 +4,6 @@
 package links
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -255,7 +254,10 @@ func (m *Mover) describeAttachment(pod *nic.Place, link netlink.Link) (*types.At
 	if err != nil {
 		return nil, err
 	}
-	shown := cmp.Or(guest, link)
+	shown := link
+	if guest != nil {
+		shown = guest
+	}
 	ips, learned, err := addresses(pod, shown.Attrs().Index)
 	if err != nil {
 		return nil, err

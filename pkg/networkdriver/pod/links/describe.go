@@ -29,7 +29,7 @@ func addresses(pod *nic.Place, index int) (all, learned []string, _ error) {
 		// The kernel sets this flag on each address from a prefix option, whether or not it derives temporary ones.
 		isLearned := hasIPv6Flag(a, unix.IFA_F_MANAGETEMPADDR)
 		if a.Scope == unix.RT_SCOPE_LINK || hasIPv6Flag(a, unix.IFA_F_TEMPORARY) ||
-			isLearned && hasIPv6Flag(a, unix.IFA_F_TENTATIVE) {
+			(isLearned && hasIPv6Flag(a, unix.IFA_F_TENTATIVE)) {
 			continue
 		}
 		if isLearned {
@@ -51,7 +51,7 @@ func WithGivenAddresses(found *types.Attachment, p types.Prepared) *types.Attach
 	kept := routing.HostAddressing(p.Device, p.Config).Addresses
 	// A CNI plugin does not report its addresses, and only the journal has kept and leased ones.
 	isForeign := p.Config.AllocateOnly ||
-		p.Config.KeepAddresses && len(kept) == 0 && device.InfoOf(p.Device).HostConfig == nil
+		(p.Config.KeepAddresses && len(kept) == 0 && device.InfoOf(p.Device).HostConfig == nil)
 	switch {
 	case p.Attachment != nil && isForeign:
 		a.IPs = p.Attachment.IPs

@@ -4,7 +4,6 @@
 package links
 
 import (
-	"cmp"
 	"errors"
 
 	"golang.org/x/sys/unix"
@@ -40,7 +39,10 @@ func (m *Mover) SetDownIn(netnsPath string, dev types.Device) error {
 func setDown(place *nic.Place, dev types.Device) error {
 	link, err := place.Find(dev.Link(), nil)
 	if link == nil {
-		return cmp.Or(err, ErrLinkGone)
+		if err != nil {
+			return err
+		}
+		return ErrLinkGone
 	}
 	return place.Change(link.Attrs().Index, rtlink.Change{Mask: unix.IFF_UP})
 }

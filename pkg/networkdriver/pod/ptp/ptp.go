@@ -171,7 +171,10 @@ func timestamping(log *slog.Logger, netns string, id nic.Identity) (info unix.Et
 	defer place.Close()
 	link, err := place.Find(id, nil)
 	if link == nil {
-		return info, cmp.Or(err, errors.New("its interface has left the network namespace"))
+		if err != nil {
+			return info, err
+		}
+		return info, errors.New("its interface has left the network namespace")
 	}
 	data := make([]byte, binary.Size(info))
 	binary.NativeEndian.PutUint32(data, unix.ETHTOOL_GET_TS_INFO)

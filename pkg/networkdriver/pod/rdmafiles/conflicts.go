@@ -4,7 +4,6 @@
 package rdmafiles
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -40,7 +39,7 @@ func errHeld(file string) error {
 // because its parent's device is the node's.
 func presentFiles(dev types.Device, config types.DeviceConfig) types.Exposure {
 	info := device.InfoOf(dev)
-	if info.RDMAName == "" || info.RDMADevice().Soft || !config.RDMA && (info.ShareOf != "" || info.IsShared()) {
+	if info.RDMAName == "" || info.RDMADevice().Soft || (!config.RDMA && (info.ShareOf != "" || info.IsShared())) {
 		return types.Exposure{}
 	}
 	// A device whose files cannot be found has none that a container could open.
@@ -78,7 +77,9 @@ func (e examiner) Examine(ctx context.Context, devices []types.Prepared, fresh b
 	faults, errs := e.Examiner.Examine(ctx, devices, fresh)
 	holders, err := e.holders.holders()
 	for i, d := range devices {
-		errs[i] = cmp.Or(errs[i], err)
+		if errs[i] == nil {
+			errs[i] = err
+		}
 		if len(holders) == 0 {
 			continue
 		}

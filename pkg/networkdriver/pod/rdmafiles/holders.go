@@ -72,7 +72,9 @@ func (h *Holders) Hold(row *tables.DRAAllocation, sandbox string, given types.Ex
 	h.load()
 	before := h.byDevice[row.DeviceName]
 	if before.Sandbox == sandbox {
-		files = slices.Compact(slices.Sorted(slices.Values(append(files, before.Files...))))
+		files = slices.Concat(files, before.Files)
+		slices.Sort(files)
+		files = slices.Compact(files)
 		if slices.Equal(files, before.Files) {
 			return nil
 		}

@@ -121,9 +121,14 @@ func withoutSuperseded(routes []advertisedRoute, link int) (kept []types.Adverti
 func addStandIns(pod *nic.Place, link, vrf int, routes []types.AdvertisedRoute) error {
 	number := func(attribute, value int) *nl.RtAttr { return nl.NewRtAttr(attribute, nl.Uint32Attr(uint32(value))) }
 	// The pod needs its default routers and its own prefixes most.
-	isEssential := func(r types.AdvertisedRoute) bool { return r.To.Bits() == 0 || !r.Via.IsValid() }
-	others := slices.DeleteFunc(slices.Clone(routes), isEssential)
-	essential := slices.DeleteFunc(slices.Clone(routes), func(r types.AdvertisedRoute) bool { return !isEssential(r) })
+	var essential, others []types.AdvertisedRoute
+	for _, r := range routes {
+		if r.To.Bits() == 0 || !r.Via.IsValid() {
+			essential = append(essential, r)
+		} else {
+			others = append(others, r)
+		}
+	}
 	routes = append(essential, others...)
 	latest := time.Now().Add(maxStandInTime)
 	for n, r := range routes[:min(len(routes), maxStandIns)] {
@@ -131,7 +136,7 @@ func addStandIns(pod *nic.Place, link, vrf int, routes []types.AdvertisedRoute) 
 			r.Valid = latest
 		}
 		// The scan does not look into a VRF, where a stand-in would outlast its router's withdrawal.
-		if secondsUntil(r.Valid) == 0 || vrf != 0 && r.Via.IsValid() {
+		if secondsUntil(r.Valid) == 0 || (vrf != 0 && r.Via.IsValid()) {
 			continue
 		}
 		request := []nl.NetlinkRequestData{

@@ -106,10 +106,14 @@ func (u *update) planCluster(pod *nic.Place, lister *routeLister, eth0 primary, 
 		// The routes stay while the agent knows no ranges, as after a start without the operator's list.
 		isDue := !cluster.isEmpty() && slices.ContainsFunc(selecting,
 			func(r *netlink.Rule) bool { return r.Family == family && r.Table == firstClusterTable+index })
-		wanted := slices.DeleteFunc(slices.Clone(present), func(r netlink.Route) bool {
+		var wanted []netlink.Route
+		for _, r := range present {
 			link := r.Table - firstClusterTable
-			return !links.Has(link) || link == index && isDue
-		})
+			isPlannedAgain := link == index && isDue
+			if links.Has(link) && !isPlannedAgain {
+				wanted = append(wanted, r)
+			}
+		}
 		if isDue {
 			c := contest{clusterRanges: cluster, family: family, eth0: eth0.index, links: links, addrs: eth0.ofPod}
 			c.keepFormerRanges(present, index)

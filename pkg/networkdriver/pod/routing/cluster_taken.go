@@ -39,7 +39,11 @@ func (c clusterRanges) isEmpty() bool { return len(c.protected()) == 0 && len(c.
 
 // protected keeps the sources apart, because a wide entry of the administrator must not hide the ranges inside it.
 func (c clusterRanges) protected() []netip.Prefix {
-	return slices.Concat(cmp.Or(c.listed, &netipx.IPSet{}).Prefixes(), c.found.Pods, c.found.Services)
+	var listed []netip.Prefix
+	if c.listed != nil {
+		listed = c.listed.Prefixes()
+	}
+	return slices.Concat(listed, c.found.Pods, c.found.Services)
 }
 
 // siteBits is the length of a whole site's IPv6 prefix.
@@ -219,8 +223,13 @@ func partsIn(outer netip.Prefix, ranges []netip.Prefix) []netip.Prefix {
 }
 
 func strictlyInside(outer netip.Prefix, ranges []netip.Prefix) []netip.Prefix {
-	return slices.DeleteFunc(slices.Clone(ranges),
-		func(r netip.Prefix) bool { return r == outer || !ipspec.Covers(outer, r) })
+	var inside []netip.Prefix
+	for _, r := range ranges {
+		if r != outer && ipspec.Covers(outer, r) {
+			inside = append(inside, r)
+		}
+	}
+	return inside
 }
 
 func withoutPrefixes(outer netip.Prefix, holes []netip.Prefix) *netipx.IPSet {

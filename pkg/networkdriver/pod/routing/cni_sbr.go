@@ -66,11 +66,14 @@ func (p *plan) removeSubnetRoutes(withSource bool) {
 // routesOf returns the routes that one of a link's addresses can use, followed by the default routes of sbr.
 func routesOf(own netip.Prefix, config types.DeviceConfig, routes []types.Route) []types.Route {
 	all := config.InPod().Addresses
-	usable := func(routes []types.Route) []types.Route {
-		return slices.DeleteFunc(slices.Clone(routes), func(r types.Route) bool {
+	usable := func(routes []types.Route) (kept []types.Route) {
+		for _, r := range routes {
 			hasNextHop := func(a netip.Prefix) bool { return a.Contains(r.Via) }
-			return !hasNextHop(own) && slices.ContainsFunc(all, hasNextHop)
-		})
+			if hasNextHop(own) || !slices.ContainsFunc(all, hasNextHop) {
+				kept = append(kept, r)
+			}
+		}
+		return kept
 	}
 	through := func(gateways []netip.Addr) (routes []types.Route) {
 		for _, gateway := range gateways {

@@ -38,7 +38,7 @@ const gatewayGroup = 79
 func JoinGatewayGroup(pod *nic.Place, link netlink.LinkAttrs, config types.DeviceConfig, resuming bool) error {
 	n := config.InPod()
 	cni := config.CNISettings()
-	hasTable := n.PolicyRouting || n.SLAAC != nil || config.CNI == nil && (n.DHCP != nil || config.KeepAddresses)
+	hasTable := n.PolicyRouting || n.SLAAC != nil || (config.CNI == nil && (n.DHCP != nil || config.KeepAddresses))
 	if !hasTable || cni.SourceRouting != nil || cni.Plugin == types.PluginAMDHostDevice ||
 		config.LinkSettings().VRF.Name != "" {
 		return nil
@@ -57,7 +57,7 @@ func JoinGatewayGroup(pod *nic.Place, link netlink.LinkAttrs, config types.Devic
 
 func isTableOf(link, table int) bool {
 	return table == firstTable+link || table == firstLeaseTable+link ||
-		table >= sourceTable(link, 0) && table < sourceTable(link, 0)+tablesPerLink
+		(table >= sourceTable(link, 0) && table < sourceTable(link, 0)+tablesPerLink)
 }
 
 // podLinks are the links of a pod, and their addresses.
@@ -82,15 +82,22 @@ func (u *update) planGateways(pod *nic.Place, lister *routeLister, addrs []netli
 	examined := 0
 	for _, l := range links {
 		link := l.Attrs().Index
-		isOwn := func(r *netlink.Rule) bool { return isTableOf(link, r.Table) }
-		if l.Attrs().Group != gatewayGroup || !slices.ContainsFunc(given, isOwn) {
+		if l.Attrs().Group != gatewayGroup {
+			continue
+		}
+		var own []*netlink.Rule
+		for _, r := range given {
+			if isTableOf(link, r.Table) {
+				own = append(own, r)
+			}
+		}
+		if len(own) == 0 {
 			continue
 		}
 		examined++
 		if examined > maxLinks || len(rules) >= maxGatewayRules {
 			break
 		}
-		own := slices.DeleteFunc(slices.Clone(given), func(r *netlink.Rule) bool { return !isOwn(r) })
 		added := all.forAddedAddresses(link, inStages(own, sourceStage), given, addedStage)
 		routed, err := u.planLinkRoutes(lister, all, link, append(inStages(own, sourceStage, boundStage), added...), index)
 		if err != nil {
@@ -111,8 +118,13 @@ const maxLinks = 64
 const maxGatewayRules = 1024
 
 func inStages(rules []*netlink.Rule, stages ...stage) []*netlink.Rule {
-	return slices.DeleteFunc(slices.Clone(rules),
-		func(r *netlink.Rule) bool { return !slices.Contains(stages, stage(r.Protocol)) })
+	var found []*netlink.Rule
+	for _, r := range rules {
+		if slices.Contains(stages, stage(r.Protocol)) {
+			found = append(found, r)
+		}
+	}
+	return found
 }
 
 // forAddedAddresses routes the addresses that the workload adds to a link like the link's own. selecting has the rule
@@ -251,7 +263,8 @@ func (p podLinks) isShared(subnet netip.Prefix, link int) bool {
 func holdsFor(link int, other netlink.Link) bool {
 	attrs := other.Attrs()
 	if IsSubinterface(other.Type()) && attrs.Alias == "" {
-		return attrs.ParentIndex == link && attrs.NetNsID < 0 || bytes.HasPrefix(attrs.HardwareAddr, []byte{0, 0, 0x5e, 0})
+		isOnLink := attrs.ParentIndex == link && attrs.NetNsID < 0
+		return isOnLink || bytes.HasPrefix(attrs.HardwareAddr, []byte{0, 0, 0x5e, 0})
 	}
-	return attrs.Flags&net.FlagLoopback != 0 || other.Type() == "dummy" && attrs.Alias == ""
+	return attrs.Flags&net.FlagLoopback != 0 || (other.Type() == "dummy" && attrs.Alias == "")
 }

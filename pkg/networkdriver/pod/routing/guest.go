@@ -89,8 +89,10 @@ func (p *plan) offerToGuest(config types.DeviceConfig) {
 	byMetric := func(a, b routeChange) int { return cmp.Compare(a.route.Priority, b.route.Priority) }
 	for _, c := range slices.SortedStableFunc(slices.Values(p.routes), byMetric) {
 		r := *c.route
-		if c.action == remove || r.LinkIndex != p.link.Index || r.Family != netlink.FAMILY_V4 || r.Table < firstTable ||
-			isDefault(r) && !isPreferred(c) && !takesAnyDefault {
+		if c.action == remove || r.LinkIndex != p.link.Index || r.Family != netlink.FAMILY_V4 || r.Table < firstTable {
+			continue
+		}
+		if isDefault(r) && !isPreferred(c) && !takesAnyDefault {
 			continue
 		}
 		r.Table = unix.RT_TABLE_MAIN

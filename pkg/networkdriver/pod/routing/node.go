@@ -94,10 +94,13 @@ func (rt *Router) hiddenAddresses(host, pod *nic.Place, ofPod []netlink.Addr) (h
 	ofHost, err := host.Addrs(0)
 	parents := linksWithUnicast(ofHost, netlink.FAMILY_ALL)
 	bonds := bondsOf(links)
-	candidates := slices.DeleteFunc(slices.Clone(links), func(l netlink.Link) bool {
-		return l == links[eth0] || !IsSubinterface(l.Type()) || routedLink(l, bonds) == 0 ||
-			!parents.Has(l.Attrs().ParentIndex)
-	})
+	var candidates []netlink.Link
+	for _, l := range links {
+		if l != links[eth0] && IsSubinterface(l.Type()) && routedLink(l, bonds) != 0 &&
+			parents.Has(l.Attrs().ParentIndex) {
+			candidates = append(candidates, l)
+		}
+	}
 	if err != nil || len(candidates) == 0 {
 		return nil, err
 	}

@@ -112,7 +112,7 @@ func (p *plan) apply(pod *nic.Place, resuming bool) error {
 	for _, c := range p.routes {
 		err := c.apply(pod)
 		if errors.Is(err, unix.EEXIST) &&
-			(c.action != addOrFail || wasConfigured || resuming && linkHasRoute(pod, c.route)) {
+			(c.action != addOrFail || wasConfigured || (resuming && linkHasRoute(pod, c.route))) {
 			continue
 		}
 		if err != nil {
@@ -142,8 +142,9 @@ func (c routeChange) apply(pod *nic.Place) error {
 	err := add(c.route)
 	// IPv6 refuses a next hop in the subnet if another route hides the subnet. With the plugins' routes, IPv4 can do so
 	// too, and sbr may have removed the route to the subnet.
-	if errors.Is(err, unix.EHOSTUNREACH) && c.route.Family == netlink.FAMILY_V6 ||
-		isUnreachableGateway(err) && c.action == prepend && c.route.Gw != nil {
+	refusedInIPv6 := errors.Is(err, unix.EHOSTUNREACH) && c.route.Family == netlink.FAMILY_V6
+	refusedForPlugin := isUnreachableGateway(err) && c.action == prepend && c.route.Gw != nil
+	if refusedInIPv6 || refusedForPlugin {
 		c.route.Flags = unix.RTNH_F_ONLINK
 		err = add(c.route)
 	}

@@ -4,7 +4,6 @@
 package routing
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -53,7 +52,10 @@ func familyOf(a netip.Addr) int {
 
 // clusterRules returns the rules that select a table for the cluster's ranges.
 func clusterRules(cluster *netipx.IPSet, family int, s stage, table int) (rules []*netlink.Rule) {
-	for _, cidr := range cmp.Or(cluster, &netipx.IPSet{}).Prefixes() {
+	if cluster == nil {
+		return nil
+	}
+	for _, cidr := range cluster.Prefixes() {
 		if familyOf(cidr.Addr()) == family {
 			rule := newRule(family, s, table)
 			rule.Dst = netipx.PrefixIPNet(cidr)

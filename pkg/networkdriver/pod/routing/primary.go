@@ -193,7 +193,11 @@ func (rt *Router) planPrimary(host, pod *nic.Place, kind string, index int) (u u
 func (rt *Router) applyUpdate(pod *nic.Place, u update) error {
 	var refusal error
 	for _, change := range u.routes {
-		refusal = cmp.Or(refusal, (&plan{routes: []routeChange{change}}).apply(pod, false))
+		// Each change is a plan of its own, so that a refused route does not keep the others out.
+		single := plan{routes: []routeChange{change}}
+		if err := single.apply(pod, false); err != nil && refusal == nil {
+			refusal = err
+		}
 	}
 	// The routes are copies of the pod's own, and a pod that has broken those must not mark its node as Degraded.
 	if refusal != nil {

@@ -90,7 +90,7 @@ func asReply(r netlink.Route, link int) netlink.Route {
 func (eth0 primary) losesTo(r netlink.Route) bool {
 	to := destination(r)
 	source, _ := netip.AddrFromSlice(r.Src)
-	if ipspec.IsMulticastOrBroadcast(to) || to.Addr().Is6() && to.Addr().IsLinkLocalUnicast() ||
+	if ipspec.IsMulticastOrBroadcast(to) || (to.Addr().Is6() && to.Addr().IsLinkLocalUnicast()) ||
 		slices.Contains(eth0.addresses, source) {
 		return false
 	}

@@ -29,7 +29,7 @@ const maxOwnRules = 4 * maxGatewayRules
 
 func isOwnRule(protocol uint8, priority int) bool {
 	return protocol == formerProtocol || protocol == formerReplyProtocol ||
-		stage(protocol) >= lengthStage && stage(protocol) <= clusterStage && priority == rulePriority
+		(stage(protocol) >= lengthStage && stage(protocol) <= clusterStage && priority == rulePriority)
 }
 
 // listOwnRules is [ownRules] for a pod.
@@ -90,13 +90,7 @@ func ruleKey(r *netlink.Rule) string {
 // deleted from last to first, so that a packet meets a complete sequence at each moment.
 func (u *update) changeRules(family int, present []ownRule, wanted []*netlink.Rule) {
 	present = slices.DeleteFunc(slices.Clone(present), func(r ownRule) bool { return r.Family != family })
-	seen := map[string]bool{}
-	wanted = slices.DeleteFunc(slices.Clone(wanted), func(r *netlink.Rule) bool {
-		key := ruleKey(r)
-		isUnwanted := r.Family != family || seen[key]
-		seen[key] = true
-		return isUnwanted
-	})
+	wanted = distinctRules(wanted, family)
 	slices.SortStableFunc(wanted, func(a, b *netlink.Rule) int {
 		return cmp.Or(a.Priority-b.Priority, stage(a.Protocol).position()-stage(b.Protocol).position())
 	})
@@ -114,6 +108,18 @@ func (u *update) changeRules(family int, present []ownRule, wanted []*netlink.Ru
 		}
 	}
 	u.stale = append(u.stale, targets...)
+}
+
+// distinctRules returns the first copy of each rule of the family.
+func distinctRules(rules []*netlink.Rule, family int) (distinct []*netlink.Rule) {
+	seen := map[string]bool{}
+	for _, r := range rules {
+		if key := ruleKey(r); r.Family == family && !seen[key] {
+			seen[key] = true
+			distinct = append(distinct, r)
+		}
+	}
+	return distinct
 }
 
 // appendRule adds a rule even if the pod has the same one. The netlink library cannot do that.

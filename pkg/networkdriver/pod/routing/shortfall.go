@@ -195,8 +195,12 @@ func (rt *Router) RestoreShortfall(
 	host, pod *nic.Place, link netlink.Link, p types.Prepared, s Shortfall, removed sets.Set[string],
 ) error {
 	attrs := *link.Attrs()
-	dropped := plan{link: attrs, addresses: slices.DeleteFunc(slices.Clone(s.Addresses),
-		func(a netip.Prefix) bool { return removed.Has(a.String()) })}
+	dropped := plan{link: attrs}
+	for _, a := range s.Addresses {
+		if !removed.Has(a.String()) {
+			dropped.addresses = append(dropped.addresses, a)
+		}
+	}
 	errs := []error{dropped.apply(pod, true)}
 	for _, c := range s.routes {
 		if c.action == expect || removed.Has(routeName(c.route)) {

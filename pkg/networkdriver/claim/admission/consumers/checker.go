@@ -11,7 +11,6 @@
 package consumers
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -59,7 +58,10 @@ func (ch *Checker) CheckContainer(s types.Sandbox, container string, environment
 ) (devices []string, err error) {
 	pod, known := ch.pods.of(s.PodUID)
 	if !known {
-		return nil, cmp.Or(ch.admitUnknown(s), ch.permitDeleted(s, container))
+		if err := ch.admitUnknown(s); err != nil {
+			return nil, err
+		}
+		return nil, ch.permitDeleted(s, container)
 	}
 	for _, u := range pod.uses {
 		rows := ch.rowsOf(s, u.claim)
@@ -156,7 +158,12 @@ func (ch *Checker) permitDeleted(s types.Sandbox, container string) error {
 // devices, the remaining devices belong to an earlier claim of that name and are left out.
 func (ch *Checker) rowsOf(s types.Sandbox, claim string) []*tables.DRAAllocation {
 	rows := statedb.Collect(ch.Allocations.List(ch.DB.ReadTxn(), tables.AllocationsByClaimName(s.PodNamespace+"/"+claim)))
-	own := slices.DeleteFunc(slices.Clone(rows), func(row *tables.DRAAllocation) bool { return row.PodUID != s.PodUID })
+	var own []*tables.DRAAllocation
+	for _, row := range rows {
+		if row.PodUID == s.PodUID {
+			own = append(own, row)
+		}
+	}
 	if len(own) > 0 {
 		return own
 	}

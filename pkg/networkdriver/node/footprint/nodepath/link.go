@@ -39,8 +39,8 @@ func removeLinks(h *rtlink.Conn, all segments) error {
 	links, err := h.List()
 	for _, l := range links {
 		attrs := l.Attrs()
-		isLeft := attrs.Alias == linkAlias ||
-			linkmark.IsNodeLink(attrs.Name) && attrs.Alias == "" && attrs.Group == linkmark.UnfinishedGroup
+		isUnfinished := linkmark.IsNodeLink(attrs.Name) && attrs.Alias == "" && attrs.Group == linkmark.UnfinishedGroup
+		isLeft := attrs.Alias == linkAlias || isUnfinished
 		for _, s := range all {
 			isLeft = isLeft && !(s.hasLink(l) && s.needsLink())
 		}

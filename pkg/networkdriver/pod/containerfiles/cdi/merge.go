@@ -22,7 +22,9 @@ func (f *Files) MergedVariables(cdiDevices []string) map[string]string {
 	defer f.mu.Unlock()
 	addresses := map[string][]string{}
 	devices := map[string]int{}
-	for _, id := range slices.Compact(slices.Sorted(slices.Values(cdiDevices))) {
+	ids := slices.Clone(cdiDevices)
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
 		_, name, _ := strings.Cut(id, "=")
 		claim, request, _ := strings.Cut(name, "_")
 		gate := f.open[kubetypes.UID(claim)]

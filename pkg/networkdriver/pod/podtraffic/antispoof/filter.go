@@ -6,7 +6,6 @@
 package antispoof
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -135,7 +134,10 @@ func (f *Filter) setRules(i podinterface.Interface, p plan, isNew bool) ([]gap, 
 	}
 	found, err := f.install(netns, i.ID(), *p.wanted, isNew || i.Stored().Spoofing.Exempt)
 	if errors.Is(err, errBridged) { // The agent now sends in the name of a guest, whose MAC address the link has lost.
-		return nil, cmp.Or(f.Rules.RemoveSources(netns, i.ID()), err)
+		if removeErr := f.Rules.RemoveSources(netns, i.ID()); removeErr != nil {
+			return nil, removeErr
+		}
+		return nil, err
 	}
 	return found, err
 }
@@ -149,8 +151,11 @@ func (f *Filter) install(netns, name string, w wanted, create bool) ([]gap, erro
 	}
 	if !create {
 		found, err := f.Rules.HasSources(netns, name)
-		if err != nil || !found {
-			return nil, cmp.Or(err, errOlderPod)
+		if err != nil {
+			return nil, err
+		}
+		if !found {
+			return nil, errOlderPod
 		}
 	}
 	isFormer, err := f.Rules.InstallSources(netns, name, sources)

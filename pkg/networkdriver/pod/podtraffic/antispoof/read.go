@@ -4,7 +4,6 @@
 package antispoof
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -66,8 +65,8 @@ func (w wanted) read(log *slog.Logger, netns string) (firewall.Sources, error) {
 		}
 	}
 	if eth0 != nil && eth0.Attrs().Index != index { // Linux uses its addresses in a family that the interface lacks.
-		s.Elsewhere.Addresses = slices.Concat(s.Elsewhere.Addresses,
-			slices.DeleteFunc(addressesOn(all, eth0.Attrs().Index), netip.Addr.IsLinkLocalUnicast))
+		ofEth0 := slices.DeleteFunc(addressesOn(all, eth0.Attrs().Index), netip.Addr.IsLinkLocalUnicast)
+		s.Elsewhere.Addresses = slices.Concat(s.Elsewhere.Addresses, ofEth0)
 	}
 	for _, o := range w.others {
 		o.addSLAAC(c, addressesOn(all, o.index), &s.Elsewhere)
@@ -126,8 +125,12 @@ func (w wanted) readLinks(c *rtlink.Conn, s *firewall.Sources) (upper netlink.Li
 		}
 	}
 	if master := upper.Attrs().MasterIndex; master != 0 {
-		if l, err := c.RequireIndex(master); err != nil || l.Type() == "bridge" {
-			return nil, cmp.Or(err, errBridged)
+		l, err := c.RequireIndex(master)
+		if err != nil {
+			return nil, err
+		}
+		if l.Type() == "bridge" {
+			return nil, errBridged
 		}
 	}
 	s.MACs = slices.DeleteFunc(s.MACs, func(mac net.HardwareAddr) bool { return len(mac) != 6 })

@@ -68,8 +68,8 @@ func wantedOf(i podinterface.Interface, pod []*tables.DRAAllocation) wanted {
 	}}
 	for _, member := range i.Present() {
 		w.links = append(w.links, link{member.Attachment.DeviceIndex(), member.Attachment.MAC})
-		if device, ok := member.PreparedDevice.(overhearer); ok {
-			w.overhears = cmp.Or(w.overhears, device.Overhears(member.Config))
+		if device, ok := member.PreparedDevice.(overhearer); ok && w.overhears == "" {
+			w.overhears = device.Overhears(member.Config)
 		}
 		if device, ok := member.PreparedDevice.(permittedOverhearer); ok && device.OverhearsByChoice(member.Config) {
 			w.overhearsByChoice = true
@@ -121,8 +121,10 @@ func (w *wanted) addOther(i, own podinterface.Interface) {
 		s.Addresses = append(s.Addresses, addrs...)
 	case isChosen:
 		// Without a subnet of its family, an address that a tenant has chosen could be that of a neighbor.
-		addrs = slices.DeleteFunc(addrs, func(a netip.Addr) bool { return a.Is4() && !s.IPv4.Assigned || a.Is6() && !s.IPv6.Assigned })
-		w.hasChosenSources = w.hasChosenSources || len(addrs) > 0 && !config.KeepAddresses
+		addrs = slices.DeleteFunc(addrs, func(a netip.Addr) bool {
+			return (a.Is4() && !s.IPv4.Assigned) || (a.Is6() && !s.IPv6.Assigned)
+		})
+		w.hasChosenSources = w.hasChosenSources || (len(addrs) > 0 && !config.KeepAddresses)
 		fallthrough
 	default:
 		s.Elsewhere.Addresses = append(s.Elsewhere.Addresses, addrs...)
@@ -188,17 +190,26 @@ func sharesSegment(own, other podinterface.Interface) bool {
 		return a.Config.Network == b.Config.Network
 	case a.Config.KeepAddresses && !b.Config.KeepAddresses:
 		return false // The claim could not have chosen that address for this interface.
+	case b.PreparedDevice.Link().Kind == "dummy":
+		return false
 	}
 	// Without networks, only equal subnets show it.
-	return b.PreparedDevice.Link().Kind != "dummy" && slices.ContainsFunc(prefixesOf(own), func(p netip.Prefix) bool {
-		return slices.ContainsFunc(prefixesOf(other), func(q netip.Prefix) bool { return p.Masked() == q.Masked() })
-	})
+	for _, p := range prefixesOf(own) {
+		for _, q := range prefixesOf(other) {
+			if p.Masked() == q.Masked() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // tagsOf leaves out the VLAN of a trunk's untagged frames, whose tag would evade the check of their addresses.
 func tagsOf(config types.DeviceConfig) (tags []types.VLANRange) {
 	port := ptr.Deref(config.BridgePort, types.BridgePort{})
-	if port.TaggedOnly || config.InPod() == nil || len(config.InPod().Addresses) == 0 && !config.UsesDHCP() && config.SLAAC() == nil {
+	n := config.InPod()
+	getsAddresses := n != nil && (len(n.Addresses) > 0 || config.UsesDHCP() || config.SLAAC() != nil)
+	if port.TaggedOnly || !getsAddresses {
 		return port.Trunk
 	}
 	own := cmp.Or(config.VLAN(), 1)

@@ -6,7 +6,6 @@
 package bandwidth
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -89,7 +88,8 @@ func (l *Limiter) Run(ctx context.Context) {
 	}
 }
 
-// obstacle returns why the device's traffic would pass a limit, or nil.
+// obstacle returns why the device's traffic would bypass a limit, or nil. It checks the device with an arbitrary limit,
+// so that the answer does not depend on whether the network has one now.
 func obstacle(row *tables.DRAAllocation) *devicefit.Refusal {
 	limited := row.Config
 	limited.Joined = &types.Network{Bandwidth: types.Bandwidth{Egress: 1}}
@@ -133,16 +133,22 @@ func (l *Limiter) Permit(row *tables.DRAAllocation) error {
 // probe tries each direction of the limit until it has worked once. That loads the modules, for which the runtime would
 // otherwise wait. A node without limits thus loads none, and never gets the links that the module ifb creates.
 func (l *Limiter) probe(limit types.Bandwidth) error {
-	return cmp.Or(
-		l.probeOne(problem.ReasonNoEgressLimit, "outgoing", types.Bandwidth{Egress: limit.Egress}),
-		l.probeOne(problem.ReasonNoIngressLimit, "incoming", types.Bandwidth{Ingress: limit.Ingress}))
+	// The second probe also runs after a failure, because the node's status reports each direction.
+	egressErr := l.probeOne(problem.ReasonNoEgressLimit, "outgoing", types.Bandwidth{Egress: limit.Egress})
+	ingressErr := l.probeOne(problem.ReasonNoIngressLimit, "incoming", types.Bandwidth{Ingress: limit.Ingress})
+	if egressErr != nil {
+		return egressErr
+	}
+	return ingressErr
 }
 
+// probeOne tries a limit in one direction, and records the result under the reason of its problem.
 func (l *Limiter) probeOne(reason, direction string, limit types.Bandwidth) error {
 	l.mu.Lock()
 	err, wasTried := l.failures[reason]
 	l.mu.Unlock()
-	if limit == (types.Bandwidth{}) || wasTried && err == nil {
+	hasWorked := wasTried && err == nil
+	if limit == (types.Bandwidth{}) || hasWorked {
 		return nil
 	}
 	if err = l.try(limit); err != nil {
@@ -176,16 +182,22 @@ func (l *Limiter) probeAnnounced(byNetwork map[string]string) {
 		egress, ingress := v2alpha1.ParseRates(value)
 		highest = types.Bandwidth{Egress: max(highest.Egress, egress), Ingress: max(highest.Ingress, ingress)}
 	}
-	_ = l.probe(highest)
+	_ = l.probe(highest) // Problems reports the result.
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for reason, rate := range map[string]uint64{
-		problem.ReasonNoEgressLimit: highest.Egress, problem.ReasonNoIngressLimit: highest.Ingress,
-	} {
-		if rate == 0 && l.failures[reason] != nil {
-			delete(l.failures, reason)
-			l.probed.Notify()
-		}
+	if highest.Egress == 0 {
+		l.forgetFailure(problem.ReasonNoEgressLimit)
+	}
+	if highest.Ingress == 0 {
+		l.forgetFailure(problem.ReasonNoIngressLimit)
+	}
+}
+
+// forgetFailure removes the result of a failed probe. The caller holds l.mu.
+func (l *Limiter) forgetFailure(reason string) {
+	if l.failures[reason] != nil {
+		delete(l.failures, reason)
+		l.probed.Notify()
 	}
 }
 

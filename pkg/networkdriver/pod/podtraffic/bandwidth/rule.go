@@ -30,8 +30,11 @@ func (*Limiter) Applies(t podtraffic.Target) bool {
 	if !canLimit(t.Interface) {
 		return false
 	}
-	// A link that returns to its pod may find the policer of a limit that was removed meanwhile.
-	return t.At == podtraffic.Changed || t.At == podtraffic.Entered && (valueOf(t.Interface) != "" || t.Link().Again)
+	if t.At == podtraffic.Entered {
+		// A link that returns to its pod may find the policer of a limit that was removed meanwhile.
+		return valueOf(t.Interface) != "" || t.Link().Again
+	}
+	return t.At == podtraffic.Changed
 }
 
 func canLimit(i podinterface.Interface) bool {

@@ -74,10 +74,12 @@ func (h *history) notices(now time.Time) traffic.Notices {
 
 // reviewNotices updates the notices that the pods' budgets allow, and returns their claims.
 func (m *Monitor) reviewNotices(all []podinterface.Interface, now time.Time) (changed []tables.ClaimRef) {
-	due := slices.DeleteFunc(slices.Clone(all), func(i podinterface.Interface) bool {
-		h := m.histories[keyOf(i)]
-		return h == nil || h.notices(now) == h.shown
-	})
+	var due []podinterface.Interface
+	for _, i := range all {
+		if h := m.histories[keyOf(i)]; h != nil && h.notices(now) != h.shown {
+			due = append(due, i)
+		}
+	}
 	// The oldest notice goes first, so the claims of a pod take turns.
 	slices.SortStableFunc(due, func(a, b podinterface.Interface) int {
 		return m.histories[keyOf(a)].shownAt.Compare(m.histories[keyOf(b)].shownAt)
@@ -88,7 +90,7 @@ func (m *Monitor) reviewNotices(all []podinterface.Interface, now time.Time) (ch
 		b := m.budgets[row.PodUID]
 		isTooSoon := !b.noticedAt.Equal(now) && now.Sub(b.noticedAt) < refreshTime
 		hasGatewayReturned := h.shown.SilentGateway.IsValid() && !h.silent.IsValid()
-		if !b.allows(row.ClaimRef(), now) || isTooSoon && !hasGatewayReturned {
+		if !b.allows(row.ClaimRef(), now) || (isTooSoon && !hasGatewayReturned) {
 			continue
 		}
 		h.shown = h.notices(now)

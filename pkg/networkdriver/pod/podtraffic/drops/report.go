@@ -32,7 +32,10 @@ func (c condition) describe() (reason, message string) {
 	if c.notices.SilentGateway.IsValid() {
 		return traffic.ReasonGatewaySilent, message
 	}
-	return cmp.Or(c.report.reason.String(), c.notices.Reason()), message
+	if reason = c.report.reason.String(); reason != "" {
+		return reason, message
+	}
+	return c.notices.Reason(), message
 }
 
 // report describes forged frames. It has addresses that the pod itself has sent from, and no names.

@@ -138,8 +138,10 @@ func (m *Monitor) awaitingBaseline(rows []*tables.DRAAllocation) sets.Set[key] {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	awaiting := sets.KeySet(m.resumed)
-	maps.DeleteFunc(m.resumed, func(k key, _ tables.FormerCondition) bool {
-		return !slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool { return row.PodUID == k.pod })
-	})
+	for k := range m.resumed {
+		if !slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool { return row.PodUID == k.pod }) {
+			delete(m.resumed, k)
+		}
+	}
 	return awaiting
 }

@@ -4,7 +4,6 @@
 package firewall
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -217,7 +216,12 @@ func (b *builder) class(d netpolicy.Direction, name string, ports []netpolicy.Po
 		toServer, toClient = toClient, toServer
 	}
 	for _, p := range protocols {
-		ranges := slices.DeleteFunc(slices.Clone(ports), func(r netpolicy.PortRange) bool { return r.Protocol != p.name })
+		var ranges []netpolicy.PortRange
+		for _, r := range ports {
+			if r.Protocol == p.name {
+				ranges = append(ranges, r)
+			}
+		}
 		if len(ranges) > 0 {
 			allowed := b.amongPorts(fmt.Sprintf("%s-%s", name, p.name), ranges)
 			b.rule(chain, toServer, transport(p.number), header(destinationPort, 2), allowed, accept())
@@ -276,17 +280,23 @@ func (b *builder) set(set *nftables.Set, elements iter.Seq[nftables.SetElement])
 	set.ID = b.sets
 	set.Name = set.Name + b.suffix
 	set.Interval = true
-	b.err = cmp.Or(b.err, b.AddSet(set, nil))
+	b.keepFirstError(b.AddSet(set, nil))
 	var chunk []nftables.SetElement
 	for element := range elements {
 		chunk = append(chunk, element)
 		if len(chunk) == elementsPerMessage {
-			b.err = cmp.Or(b.err, b.SetAddElements(set, chunk))
+			b.keepFirstError(b.SetAddElements(set, chunk))
 			chunk = chunk[:0] // The library has encoded them.
 		}
 	}
 	if len(chunk) > 0 {
-		b.err = cmp.Or(b.err, b.SetAddElements(set, chunk))
+		b.keepFirstError(b.SetAddElements(set, chunk))
 	}
 	return set
+}
+
+func (b *builder) keepFirstError(err error) {
+	if b.err == nil {
+		b.err = err
+	}
 }

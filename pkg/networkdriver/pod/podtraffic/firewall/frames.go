@@ -191,7 +191,7 @@ func (f frames) requireOwn(chain *nftables.Chain, of family, offset uint32, othe
 	}
 	each(f.Addresses, leave())
 	each(f.Routers, f.drop(cause))
-	if of == ipv4 && !f.IPv4.OnlyOwn || of == ipv6 && !f.IPv6.OnlyOwn {
+	if (of == ipv4 && !f.IPv4.OnlyOwn) || (of == ipv6 && !f.IPv6.OnlyOwn) {
 		return chain
 	}
 	eachID(f.InterfaceIDs)

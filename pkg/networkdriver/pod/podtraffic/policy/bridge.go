@@ -4,7 +4,6 @@
 package policy
 
 import (
-	"cmp"
 	"errors"
 	"net/netip"
 	"slices"
@@ -72,8 +71,8 @@ func (e *Enforcer) coverBridge(in input, table firewall.Table, last bridgeState,
 		var bond firewall.Master
 		bond, now.cause = e.Firewall.Master(in.netns, in.link.memberIndex)
 		now.index = bond.Index
-		if now.index == 0 {
-			now.cause = cmp.Or(now.cause, errNoBond)
+		if now.index == 0 && now.cause == nil {
+			now.cause = errNoBond
 		}
 	}
 	table.Layer = firewall.Bridge

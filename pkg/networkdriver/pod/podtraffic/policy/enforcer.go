@@ -197,7 +197,11 @@ func (e *Enforcer) Permit(ctx context.Context, row *tables.DRAAllocation) error 
 	if err != nil {
 		return fmt.Errorf("read the policies of network %s: %w", row.Config.Network, err)
 	}
-	return netpolicy.CheckStrict(row.Config.Network, row.Enforcement(), cmp.Or(deviceBypass(row), bypass.Cause))
+	cause := deviceBypass(row)
+	if cause == "" {
+		cause = bypass.Cause
+	}
+	return netpolicy.CheckStrict(row.Config.Network, row.Enforcement(), cause)
 }
 
 // catchUp waits until the watch of a namespace has its current policies. Without the CRD, it makes no request.
@@ -244,7 +248,10 @@ func modeOf(row *tables.DRAAllocation) string {
 // asksForRules reports whether the device gets rules even while no policy names its network. The operator's networks
 // have spec.policy only to list their definitions.
 func asksForRules(row *tables.DRAAllocation, hasCRD bool) bool {
-	return modeOf(row) != "" || hasCRD && row.Enforcement() != nil && !multus.IsLiveNetworkName(row.Config.Network)
+	if modeOf(row) != "" {
+		return true
+	}
+	return hasCRD && row.Enforcement() != nil && !multus.IsLiveNetworkName(row.Config.Network)
 }
 
 func hasLink(row *tables.DRAAllocation) bool {

@@ -35,7 +35,13 @@ func (f findings) state() tables.PolicyState {
 			reason = next
 		}
 	}
-	switch word := map[bool]string{false: "open", true: "isolated"}; {
+	isolation := func(d netpolicy.Direction) string {
+		if f.table.Rules[d].Isolated {
+			return "isolated"
+		}
+		return "open"
+	}
+	switch {
 	case f.table == nil:
 		add(netpolicy.ReasonBypassable, "nothing is filtered")
 	case f.held:
@@ -46,7 +52,7 @@ func (f findings) state() tables.PolicyState {
 		add(netpolicy.ReasonPolicyRefused, f.refusal.Error())
 	default:
 		add(netpolicy.ReasonEnforced, fmt.Sprintf("ingress is %s, egress is %s",
-			word[f.table.Rules[netpolicy.Ingress].Isolated], word[f.table.Rules[netpolicy.Egress].Isolated]))
+			isolation(netpolicy.Ingress), isolation(netpolicy.Egress)))
 	}
 	if len(f.policies) > 0 {
 		add(netpolicy.ReasonEnforced, netpolicy.IsolatedBy+advice.Some(f.policies))

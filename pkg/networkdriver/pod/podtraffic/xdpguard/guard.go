@@ -8,7 +8,6 @@
 package xdpguard
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -69,13 +68,20 @@ func (g *Guard) Load() { g.change(g.load) }
 func (g *Guard) Deny(uid kubetypes.UID, netns string) {
 	g.change(func() {
 		g.load()
-		p := cmp.Or(g.pods[uid], &pod{})
-		g.pods[uid] = p
+		p := g.podOf(uid)
 		if p.netns != netns || p.gap != nil {
 			p.netns = netns
 			g.list(uid, p)
 		}
 	})
+}
+
+// podOf returns the state of a pod, which it adds if the pod is new.
+func (g *Guard) podOf(uid kubetypes.UID) *pod {
+	if g.pods[uid] == nil {
+		g.pods[uid] = &pod{}
+	}
+	return g.pods[uid]
 }
 
 // Allow undoes [Guard.Deny].
@@ -156,7 +162,11 @@ func (g *Guard) change(do func()) {
 func (g *Guard) publish() {
 	gaps := make(map[kubetypes.UID]error, len(g.pods))
 	for uid, p := range g.pods {
-		gaps[uid] = cmp.Or(p.gap, g.pinFailure)
+		if p.gap != nil {
+			gaps[uid] = p.gap
+		} else {
+			gaps[uid] = g.pinFailure
+		}
 	}
 	g.gaps.Store(&gaps)
 }
@@ -205,11 +215,10 @@ func (g *Guard) adopt(dir string) error {
 	g.program = earlier
 	g.isPinned = true
 	for cookie, l := range listings {
-		p := cmp.Or(g.pods[l.pod()], &pod{})
+		p := g.podOf(l.pod())
 		if p.cookie != 0 { // The earlier agent exited while the pod changed its sandbox. Deny lists the right one.
 			g.unlist(p)
 		}
-		g.pods[l.pod()] = p
 		p.cookie = cookie
 		if l.Unverified {
 			p.gap = openSocket()

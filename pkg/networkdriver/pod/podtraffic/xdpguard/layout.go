@@ -4,7 +4,6 @@
 package xdpguard
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 
@@ -31,12 +30,24 @@ func layoutOf(kernel *btf.Spec) (layout, error) {
 	if !ok || len(signature.Params) == 0 {
 		return layout{}, fmt.Errorf("the kernel's %s has no parameters", hook)
 	}
-	sk, skErr := follow(signature.Params[0].Type, "sk")
-	family, familyErr := follow(sk.Type, "__sk_common", "skc_family")
-	net, netErr := follow(sk.Type, "__sk_common", "skc_net", "net")
-	cookie, cookieErr := follow(net.Type, "net_cookie")
+	sk, err := follow(signature.Params[0].Type, "sk")
+	if err != nil {
+		return layout{}, err
+	}
+	family, err := follow(sk.Type, "__sk_common", "skc_family")
+	if err != nil {
+		return layout{}, err
+	}
+	net, err := follow(sk.Type, "__sk_common", "skc_net", "net")
+	if err != nil {
+		return layout{}, err
+	}
+	cookie, err := follow(net.Type, "net_cookie")
+	if err != nil {
+		return layout{}, err
+	}
 	offset := func(m btf.Member) int16 { return int16(m.Offset.Bytes()) }
-	return layout{offset(sk), offset(family), offset(net), offset(cookie)}, cmp.Or(skErr, familyErr, netErr, cookieErr)
+	return layout{offset(sk), offset(family), offset(net), offset(cookie)}, nil
 }
 
 // follow returns a member of the structure that the pointer points to. The path leads through nested structures.

@@ -5,7 +5,6 @@ package hostfilter
 
 import (
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -61,7 +60,11 @@ func (h *Hooks) forwardChains(conn *nftables.Conn, netns string) (chains []*nfta
 		return nil, fmt.Errorf("list the chains of nftables: %w", err)
 	}
 	rest := min(time.Duration(len(all)/1000)*restPerThousand, maxRest)
-	chains = slices.Clone(slices.DeleteFunc(all, func(c *nftables.Chain) bool { return !isForward(c) }))
+	for _, c := range all {
+		if isForward(c) {
+			chains = append(chains, c)
+		}
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.forward = chains

@@ -116,8 +116,8 @@ func (r *Rules) sees(family nftables.TableFamily, f Flow) bool {
 // setting returns "" if it cannot read the file. A missing one is no failure, because br_netfilter need not be loaded.
 func (r *Rules) setting(path string) string {
 	value, err := os.ReadFile(path)
-	if !errors.Is(err, fs.ErrNotExist) {
-		r.err = cmp.Or(r.err, err)
+	if r.err == nil && !errors.Is(err, fs.ErrNotExist) {
+		r.err = err
 	}
 	return string(value)
 }
@@ -162,7 +162,9 @@ func (w walk) chain(name string) (e ends) {
 		var err error
 		rules, err = w.conn.GetRules(w.table, &nftables.Chain{Name: name})
 		if err != nil {
-			w.err = cmp.Or(w.err, fmt.Errorf("read the chain %s of the table %s: %w", name, w.table.Name, err))
+			if w.err == nil {
+				w.err = fmt.Errorf("read the chain %s of the table %s: %w", name, w.table.Name, err)
+			}
 			return ends{accepted: true}
 		}
 		w.chains[key] = rules
