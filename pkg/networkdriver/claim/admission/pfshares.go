@@ -19,6 +19,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
+// A pool can publish a PF instead of its VFs. The scheduler then allocates a share of the PF, and this file chooses the
+// VF. For example, a PF has the VFs vf0 to vf3. Another claim has vf3, and the last claim that got vf2 could not be
+// prepared:
+//
+//   - A new claim tries vf1, vf0 and vf2 in this order: fewer failures first, and then the higher name. It gets the
+//     first VF that no concurrent Prepare has reserved.
+//   - A claim whose status records vf0, as after a reboot, tries vf0 first.
+
 // offered returns the name by which the inventory knows the device.
 func (w *wanted) offered() string {
 	if w.pfShare {

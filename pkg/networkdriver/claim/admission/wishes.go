@@ -15,6 +15,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
+// A wish is what a network asks of a node with its field device. The agent turns the wishes into pools, which several
+// networks can share, and this file holds each claim to the wish of its own network. For example, the networks "fast"
+// and "plain" both name the physical NIC eth1, and only "fast" sets deviceClass.driver to vfio-pci:
+//
+//   - A claim in "fast" may have eth1 bound to vfio-pci.
+//   - A claim in "plain" that asks for that driver is refused, although its device comes from the same pool.
+//   - A claim in either network is refused if the scheduler has allocated another NIC to it.
+
 // checkDevice refuses a device that is not of the NIC that its network names, or not on one of that network's nodes. The
 // wish is nil for a network without the field device.
 func checkDevice(merged *wishes.Merged, wish *v2alpha1.Wish, pool string, d types.Device) error {

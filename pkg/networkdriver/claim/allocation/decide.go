@@ -12,6 +12,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
+// This file decides which background step a claim needs next, and when. For example, kubelet has a claim prepared at
+// 12:00:00, and the pod's sandbox is slow to come:
+//
+//  1. The claim is in PhasePrepared, so it needs StepReassign and StepReleaseOrphan. decide schedules them for 12:00:01
+//     and 12:00:30, and asks to be called again in one second.
+//  2. At 12:00:01, decide returns StepReassign, which finds no sandbox. The step is due again after 2 seconds, then
+//     after 4 and 8, and from then on every 10.
+//  3. At 12:00:05, the runtime creates the sandbox and the devices are attached. The claim needs neither step any more,
+//     so decide returns an empty schedule.
+
 // Phase is where a claim is in its life cycle. The package comment has the state machine.
 type Phase int
 

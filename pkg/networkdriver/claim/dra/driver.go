@@ -26,6 +26,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/required"
 )
 
+// This file decides when the node's devices are published. For example, with a RetryInterval of 5 seconds:
+//
+//  1. Run creates the sockets and waits for kubelet (register.go). It publishes nothing yet.
+//  2. Kubelet registers the driver, and Run starts the publisher. The publisher computes the ResourceSlices from the
+//     tables (publisher.go), and the writer sends them to the API server (slicewriter.go).
+//  3. An hour later, someone deletes the registration socket. Run reports the loss in the [State], waits about 5
+//     seconds, and registers again. The publisher runs on meanwhile. If the new registration lasts less than a minute,
+//     the next delay is twice as long.
+//  4. If MaxAttempts attempts in a row fail, Run stops the publisher and returns the error.
+
 const (
 	// stableAfter is how long a registration must last before the back-off is reset.
 	stableAfter = time.Minute

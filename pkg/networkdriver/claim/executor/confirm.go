@@ -9,6 +9,16 @@ package executor
 // with a [confirmResult] for each device, and stores that in the table for a later attach. Executor.Lock waits for a
 // running confirmation. An attach that finds one running first lets the runtime continue, then waits, and stores the
 // results in the rows that it has already read.
+//
+// For example, a macvlan device is on a network with DHCP and with duplicate detection before the start:
+//
+//  1. During Prepare, the confirmation moves the link into a temporary network namespace, and gets the lease
+//     192.168.1.50/24 there.
+//  2. ConfirmAddresses returns, so kubelet can have the sandbox created. Meanwhile, the confirmation probes the
+//     address.
+//  3. No other host answers. The link returns to the host network namespace, and the result is valid for at most four
+//     minutes.
+//  4. An attach within that time applies the lease, and neither asks the server nor probes again.
 
 import (
 	"context"

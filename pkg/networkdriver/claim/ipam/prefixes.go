@@ -22,6 +22,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
+// This file narrows a perNode subnet to the part that belongs to this node. The node's prefix set lists such parts in
+// its spec, and the operator confirms them in its status. For example, a network has the perNode subnet 10.50.0.0/16:
+//
+//   - If the set lists 10.50.3.0/24 and the operator has assigned it, the device gets an address from that prefix.
+//   - With the source Parent, and 10.50.7.1/24 on the device's parent, the agent itself adds 10.50.7.0/24 to the set.
+//     The claim fails until the operator has assigned the prefix. The device then gets an address from it, but never
+//     10.50.7.1.
+
 // errNoPrefix means that the operator has not assigned a prefix that a device needs.
 const errNoPrefix unavailableError = "this node has no prefix"
 

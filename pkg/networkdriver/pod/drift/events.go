@@ -17,6 +17,20 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 )
 
+// This file lets the periodic scan skip the pods in which nothing has changed. A moment is no time of day, but the
+// value of a counter that grows with each use. For example, pod A has the network namespace with ID 3, and pod B that
+// with ID 4:
+//
+//  1. The scan of moment 10 finds the links of both pods correct, and the survey notes 10 for each.
+//  2. Pod A deletes a route. The kernel queues an event on the socket, and the agent does nothing yet.
+//  3. The next scan reads the queue at moment 20, and sets changed[3] to 20. That is later than 10, so the scan
+//     examines pod A again. It skips pod B.
+//  4. Later the queue overflows. The next scan opens a new socket, and sets complete to 30. Any change before moment 30
+//     may have gone unnoticed, so that scan examines both pods.
+//
+// In step 3, an event can set three more fields to 20: addresses if it is about an address, wentDown if it shows a link
+// that was set down, and elsewhere if it comes from a namespace in which the last scan found no device.
+
 // eventsPerScan limits the CPU time that pods can take by changing their namespaces. Further events count as lost.
 const eventsPerScan = 16384
 
@@ -36,17 +50,25 @@ type podEvents struct {
 	problems logging.Problems[string]
 	// left is how many events may be read before the next scan.
 	left int
-	// clock is the latest moment. No event has been lost since complete.
-	clock, complete moment
-	// changed is by the host's ID of a namespace. addresses is for all namespaces together.
-	changed   map[int]moment
+	// clock is the latest moment.
+	clock moment
+	// complete is when the socket was opened. No event has been lost since.
+	complete moment
+
+	// changed has the last event of each namespace, by the host's ID of that namespace.
+	changed map[int]moment
+	// addresses is the last event about an address in any namespace.
 	addresses moment
-	wentDown  map[linkInNamespace]moment
-	// namespaceOf and followed have the namespaces in which the last scan has found links. elsewhere is for all other
-	// namespaces together. The host's is among them, because its events can come with an ID too.
+	// wentDown has, for each link, the last event that showed it being set down.
+	wentDown map[linkInNamespace]moment
+	// elsewhere is the last event in any namespace that is not followed. The host's namespace is among those, because
+	// its events can come with an ID too.
+	elsewhere moment
+
+	// namespaceOf maps the path of each namespace in which the last scan has found links to its ID. followed has the
+	// same IDs.
 	namespaceOf map[string]int
 	followed    map[int]bool
-	elsewhere   moment
 }
 
 // linkInNamespace has the host's ID of a namespace, and the index of a link there.
@@ -84,6 +106,7 @@ func (e *podEvents) tick() moment {
 	return e.clock
 }
 
+// renew opens the socket if events are wanted and it is closed.
 func (e *podEvents) renew() {
 	if e.mover == nil || e.socket != nil {
 		return
@@ -150,6 +173,7 @@ func (e *podEvents) close() {
 	}
 }
 
+// isCompleteSince reports whether no event after the moment has been lost.
 func (e *podEvents) isCompleteSince(m moment) bool { return e.socket != nil && m > e.complete }
 
 // changedSince reports whether a namespace may have changed.

@@ -21,6 +21,13 @@ import (
 // the kernel dropped because the link went down, or that Cilium has overwritten, since pods also move and delete them
 // on purpose. It knows of a link that was down by its memory, so it merely reports what happened while the agent was
 // stopped.
+//
+// For example, net1 has routes to 10.1.0.0/16 and 10.2.0.0/16:
+//
+//  1. The pod deletes the first route. The next scan finds that the link has stayed up, so it notes the route in the
+//     link's history as removed, and only reports it.
+//  2. The pod sets net1 down and up, and the kernel drops the second route. The next scan sets wasDown in the history.
+//  3. [Survey.RestoreLoss] adds the route to 10.2.0.0/16 again. It leaves out the route that the pod has removed.
 
 // historyLifetime is how long the history of a link outlasts the last scan that had the link.
 const historyLifetime = 5 * time.Minute

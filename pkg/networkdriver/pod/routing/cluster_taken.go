@@ -25,6 +25,15 @@ import (
 //   - The link's own subnet takes all. The exceptions are its LoadBalancer addresses, and the ranges inside the nodes'
 //     own LAN.
 //   - The routes of the workload and of other links take what they would take without this link.
+//
+// A contest is one such comparison of routes and ranges. For example, the cluster's Services have 10.96.0.0/12, and
+// net1 has the address 192.168.1.50/24:
+//
+//   - With a route to 10.0.0.0/8 on net1, takenBy returns 10.96.0.0/12, which cluster.go then leads back to eth0.
+//   - With a route to 10.96.5.0/24 that someone has written, takenBy returns nothing. The cluster yields that part.
+//   - With the same route from a DHCP server, takenBy returns 10.96.5.0/24.
+//   - If a LoadBalancer Service has 192.168.1.200, takenBy also returns 192.168.1.200/32. The rest of the subnet stays
+//     on net1.
 
 // clusterRanges are the ranges that an administrator has listed, which may be nil, and those that the operator has
 // found.

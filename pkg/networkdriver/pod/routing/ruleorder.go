@@ -17,6 +17,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
+// This file keeps a pod's rules in the order of their stages (rules.go). They all have one priority, so the kernel
+// tries them in the order in which they were added. For example, a pod has a rule S of sourceStage and a rule P of
+// preferredStage, and now also needs a rule K of keptStage, which belongs between them:
+//
+//  1. changeRules compares the present S, P with the wanted S, K, P. The first difference is at the second rule.
+//  2. applyUpdate appends K and a second P. The pod has S, P, K, P, so a packet meets S and P at all times.
+//  3. applyUpdate deletes the first P, which leaves S, K, P.
+
 // ownRule is a rule that this package has added to a pod. Its stage is 0 if the rule is obsolete.
 type ownRule struct {
 	*netlink.Rule

@@ -16,6 +16,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
+// This file decides from which addresses an interface may send. For example, a pod has net1 with 192.168.1.50/24 and
+// net2 with 192.168.1.51/24 in one network, and net3 with 10.0.0.7/24 in a network of another VLAN. For net1:
+//
+//   - Addresses has 192.168.1.50. It also has 192.168.1.51, because net2 is on the same L2 segment.
+//   - Elsewhere.Addresses has 10.0.0.7, because Linux sends from any address of the pod through the interface that has
+//     the route.
+//   - Elsewhere.Except has 192.168.1.0/24. If net3 had an address in that subnet, net1 could not send from it, because
+//     it may belong to a neighbor of net1.
+
 // wanted is what the rows say about an interface's sources. [wanted.read] adds what only the kernel knows.
 type wanted struct {
 	sources firewall.Sources

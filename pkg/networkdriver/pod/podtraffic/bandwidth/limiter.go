@@ -29,6 +29,19 @@ import (
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
+// This file decides whether a node and a device can have a limit, and rule.go applies it. To probe a direction is to
+// set a limit on the loopback interface of a temporary network namespace. For example, a network limits egress to 100
+// Mbit/s, and does not limit ingress:
+//
+//  1. The operator announces the limit in an annotation, and the limiter probes egress before any pod needs it. It does
+//     not probe ingress.
+//  2. The kernel lacks a module, so the probe fails. [Limiter.Problems] reports that for the node's status, and
+//     [Limiter.Permit] refuses the network's devices.
+//  3. An administrator installs the module. The probe of the next minute or of the next pod succeeds, and the limiter
+//     does not probe egress again.
+//  4. Permit still refuses a VF that is bound to vfio-pci, because its traffic bypasses the kernel's queues. Such a
+//     cause in the device itself is an obstacle.
+
 // recheckInterval is how often the limiter looks for drift, and tries a missing module again.
 const recheckInterval = time.Minute
 
