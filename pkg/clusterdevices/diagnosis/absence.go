@@ -21,6 +21,20 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
+// This file explains why a node publishes no device that matches a request. It follows the way of a device from the
+// configs to the ResourceSlices, and stops at the first thing that is missing.
+//
+// For example, a request selects the pool fast, and node-1 publishes no such device:
+//
+//  1. If the node's NodeConfig lacks that pool, the cause may be in a ClusterConfig that has the pool: it is not in
+//     effect, or has the pool only for other nodes. Otherwise the finding lists the pools that the node has.
+//  2. If the NodeConfig has the pool, its status may show that the agent is down, or why the pool is empty.
+//  3. If the status shows nothing, the node may have no ResourceSlices at all.
+//  4. Otherwise the selector matches none of the pool's devices.
+//
+// A network that names its NIC in spec.device needs no written pool. Its request to the node is called a wish, and
+// unmetWish explains it before these steps.
+
 // absence explains why a node publishes no matching device.
 func (t *diagnoser) absence(d *demand, node *corev1.Node) obstacle {
 	config := t.configs[node.Name]
@@ -50,17 +64,32 @@ func (t *diagnoser) absence(d *demand, node *corev1.Node) obstacle {
 		}
 		mismatch.Cause += "; the node's pools are: " + cmp.Or(advice.Some(pools), "none")
 		mismatch.Fix += ", or add the pool: " + supply.EditConfig(config)
-		return t.missingPool(d, node, cmp.Or(t.unmetField(d, config), mismatch), noSuchPool)
+		if unmet := t.unmetField(d, config); !unmet.IsEmpty() {
+			return t.missingPool(d, node, unmet, noSuchPool)
+		}
+		return t.missingPool(d, node, mismatch, noSuchPool)
 	}
-	reported := cmp.Or(agent, emptyPool(d.Selector, config), d.Selector.NamedNICTrouble(config))
+	reported := agent
+	if reported.IsEmpty() {
+		reported = emptyPool(d.Selector, config)
+	}
+	if reported.IsEmpty() {
+		reported = d.Selector.NamedNICTrouble(config)
+	}
 	if reported.Cause != "" {
 		return notServed(reported)
 	}
 	if !t.publishing[config.Name] {
 		return notServed(supply.NoSlices())
 	}
+	if group := t.otherGroup(d, node); !group.IsEmpty() {
+		return notOffered(group, noSuchPool)
+	}
+	if unmet := t.unmetField(d, config); !unmet.IsEmpty() {
+		return notOffered(unmet, noSuchPool)
+	}
 	mismatch.Fix += `; "kubectl get resourceslices -o yaml" shows the devices' attributes`
-	return notOffered(cmp.Or(t.otherGroup(d, node), t.unmetField(d, config), mismatch), noSuchPool)
+	return notOffered(mismatch, noSuchPool)
 }
 
 // notOffered is the obstacle of a node that nobody has configured for what the pod asks for.
@@ -78,7 +107,10 @@ func (t *diagnoser) missingPool(d *demand, node *corev1.Node, fallback advice.Ad
 	if a := t.unappliedConfig(d, node); a.Cause != "" {
 		return obstacle{Advice: a, kind: Fault, distance: far}
 	}
-	return notOffered(cmp.Or(t.otherGroup(d, node), fallback), far)
+	if group := t.otherGroup(d, node); !group.IsEmpty() {
+		return notOffered(group, far)
+	}
+	return notOffered(fallback, far)
 }
 
 // unmetWish explains why a node has no device for the class of a network that names its NIC. The result has no cause
@@ -126,7 +158,9 @@ func emptyPool(selector supply.Selector, config *v2alpha1.CiliumNetworkDriverNod
 		case empty && selector.AsksFor(pool):
 			return a
 		default:
-			first = cmp.Or(first, a)
+			if first.IsEmpty() {
+				first = a
+			}
 			allEmpty = allEmpty && empty
 		}
 	}

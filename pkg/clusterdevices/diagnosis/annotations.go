@@ -82,7 +82,8 @@ func (t *diagnoser) checkEditedAddresses() {
 		lacks := func(a podaddress.Address) bool {
 			return !slices.ContainsFunc(d.Use.Addresses, func(has string) bool { return strings.HasPrefix(has, a.Addr.String()+"/") })
 		}
-		if c.Err != nil || c.MAC != "" && c.MAC != d.Use.MAC || slices.ContainsFunc(c.Addresses, lacks) {
+		hasOtherMAC := c.MAC != "" && c.MAC != d.Use.MAC
+		if c.Err != nil || hasOtherMAC || slices.ContainsFunc(c.Addresses, lacks) {
 			t.missing(Mistake, "", "recreate the pod",
 				"%s: the pod's annotations for network %s differ from its addresses", deviceSubject(d), d.Use.Network)
 		}

@@ -76,9 +76,11 @@ func (d *demand) isMetOn(node string) bool {
 
 // isAlternativeTo reports whether the two are the same, or subrequests of one request.
 func (d *demand) isAlternativeTo(other *demand) bool {
+	if d == other {
+		return true
+	}
 	request, _, _ := strings.Cut(d.Name, "/")
-	return d == other ||
-		d.claim == other.claim && d.claim.PodClaim != limitsClaim && strings.HasPrefix(other.Name, request+"/")
+	return d.claim == other.claim && d.claim.PodClaim != limitsClaim && strings.HasPrefix(other.Name, request+"/")
 }
 
 // unmetOn returns the first demand that the node cannot meet with any of its alternatives, or nil.

@@ -4,7 +4,6 @@
 package diagnosis
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -102,7 +101,9 @@ func (t *diagnoser) classSource(class string) string {
 func (t *diagnoser) explainUngenerated(network string, a advice.Advice) (Kind, advice.Advice) {
 	if n := t.generating(network); n != nil {
 		trouble, reason := supply.ClassTrouble(n)
-		trouble = cmp.Or(trouble, advice.Advice{Cause: "the operator has not created it yet", Fix: CheckOperator})
+		if trouble.IsEmpty() {
+			trouble = advice.Advice{Cause: "the operator has not created it yet", Fix: CheckOperator}
+		}
 		a.Cause = a.Cause + "; network " + network + ": " + trouble.Cause
 		a.Fix = trouble.Fix
 		if reason == blueprint.ReasonTemplateBlocked || reason == blueprint.ReasonNoNamespaces {
@@ -139,7 +140,7 @@ func (t *diagnoser) explainNoTemplate(name, create string) (Kind, advice.Advice)
 // class, and if the claim's author has added a selector.
 func (t *diagnoser) unmetField(d *demand, config *v2alpha1.CiliumNetworkDriverNodeConfig) advice.Advice {
 	n := t.generating(networkInClassName(d.Class))
-	if n == nil || len(d.Selectors) > 0 && !t.hasGeneratedTemplate(d.claim) {
+	if n == nil || (len(d.Selectors) > 0 && !t.hasGeneratedTemplate(d.claim)) {
 		return advice.Advice{}
 	}
 	a := supply.UnmetField(n, config)
@@ -154,5 +155,9 @@ func (t *diagnoser) editNetwork(name string) string {
 	if t.isTenant {
 		return ", which only an administrator can edit"
 	}
-	return supply.EditNetwork(cmp.Or(t.networks[name], blueprint.Network(name, v2alpha1.CiliumNetworkDriverNetworkSpec{})))
+	n := t.networks[name]
+	if n == nil {
+		n = blueprint.Network(name, v2alpha1.CiliumNetworkDriverNetworkSpec{})
+	}
+	return supply.EditNetwork(n)
 }

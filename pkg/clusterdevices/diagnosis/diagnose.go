@@ -348,8 +348,10 @@ func (t *diagnoser) readNetworks(ctx context.Context) {
 	if len(names)+len(implied) == 0 {
 		return
 	}
+	all := slices.AppendSeq(implied, maps.Keys(names))
+	slices.Sort(all)
 	var err error
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(implied, maps.Keys(names))))) {
+	for _, name := range slices.Compact(all) {
 		var n *v2alpha1.CiliumNetworkDriverNetwork
 		if name == "" {
 			continue

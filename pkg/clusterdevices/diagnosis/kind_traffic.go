@@ -89,6 +89,6 @@ func (t *diagnoser) isNetworksGateway(s *resourceapi.AllocatedDeviceStatus, gate
 		return !t.networksRead || !isOfClaim
 	}
 	// The record lacks the learned gateways, so those are the ones that no parameter names.
-	learns := gateway.Is4() && config.Joined.DHCP != nil || gateway.Is6() && config.Joined.SLAAC != nil
+	learns := (gateway.Is4() && config.Joined.DHCP != nil) || (gateway.Is6() && config.Joined.SLAAC != nil)
 	return learns && !isOfClaim
 }

@@ -51,7 +51,7 @@ func (t *diagnoser) isOfDevicePlugin(l limit) bool {
 	return slices.ContainsFunc(t.nodes, func(n *corev1.Node) bool {
 		// Kubelet keeps the name after the plugin has gone, and the node's pods keep their devices.
 		count, known := n.Status.Allocatable[corev1.ResourceName(l.resource)]
-		return !count.IsZero() || known && t.pod.Spec.NodeName != ""
+		return !count.IsZero() || (known && t.pod.Spec.NodeName != "")
 	})
 }
 

@@ -9,7 +9,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -141,12 +140,14 @@ func (p page) interfaces(claims []ClaimState, all bool) {
 
 func (p page) limit(label string, u *inventory.Use) {
 	var parts []string
-	for i, bits := range []uint64{u.EgressLimit, u.IngressLimit} {
+	add := func(direction string, bits uint64) {
 		if bits != 0 {
-			parts = append(parts, fmt.Sprintf("%s %sbit/s", []string{"egress", "ingress"}[i],
-				resource.NewQuantity(int64(bits), resource.DecimalSI)))
+			rate := resource.NewQuantity(int64(bits), resource.DecimalSI)
+			parts = append(parts, fmt.Sprintf("%s %sbit/s", direction, rate))
 		}
 	}
+	add("egress", u.EgressLimit)
+	add("ingress", u.IngressLimit)
 	if parts != nil {
 		p.line("%s %s", label, strings.Join(parts, ", "))
 	}
@@ -251,11 +252,15 @@ func (p page) network(n *NetworkState) {
 		addresses = "addresses from DHCP"
 	}
 	p.line("\nNetwork %s: VLAN %d, pools %s, %s", n.Name, n.VLAN, cmp.Or(strings.Join(n.Pools, ", "), "all"), addresses)
-	// Ready covers a conflict that closes the network, and the line above shows the VLAN.
-	p.conditions(slices.DeleteFunc(slices.Clone(n.Conditions), func(c metav1.Condition) bool {
-		return c.Type == v2alpha1.ConditionNetworkConflicting && c.Reason != l2segment.ReasonAddressesInUse ||
-			c.Type == v2alpha1.ConditionNetworkUntagged
-	}))
+	var shown []metav1.Condition
+	for _, c := range n.Conditions {
+		// Ready covers a conflict that closes the network, and the line above shows the VLAN.
+		isInReady := c.Type == v2alpha1.ConditionNetworkConflicting && c.Reason != l2segment.ReasonAddressesInUse
+		if !isInReady && c.Type != v2alpha1.ConditionNetworkUntagged {
+			shown = append(shown, c)
+		}
+	}
+	p.conditions(shown)
 	for _, a := range n.Addresses {
 		p.line("  address  %s, %s on %s", a.Address, a.State, a.Node)
 	}

@@ -38,9 +38,9 @@ func (t *diagnoser) explain(state *ClaimState, p problem.Problem) advice.Advice 
 	if !advice.IsName(p.Network) || !slices.ContainsFunc(t.Networks, func(n NetworkState) bool { return n.Name == p.Network }) {
 		p.Network = "NETWORK" // The message must not direct a command at a network that the pod does not join.
 	}
-	own := t.adviceForReason(state, p)
-	a := advice.QuoteParts(p.Cause, p.Fix, own.Fix, t.expectedFixes(state, p)...)
-	a.Cause += own.Cause
+	fix, causeSuffix := t.adviceForReason(state, p)
+	a := advice.QuoteParts(p.Cause, p.Fix, fix, t.expectedFixes(state, p)...)
+	a.Cause += causeSuffix
 	switch config := t.configs[t.pod.Spec.NodeName]; {
 	case !p.FromAgent && noAnswer.MatchString(p.Cause):
 		a.Fix = "kubelet retries within 90 seconds; if it fails again, " + t.asAdministrator(supply.CheckAgent)
@@ -58,8 +58,8 @@ func (t *diagnoser) explain(state *ClaimState, p problem.Problem) advice.Advice 
 // expectedFixes returns those fixes of the agent that depend on the claim's devices, their pool or their network.
 // One that lifts a restriction or changes a NIC counts only if the objects show that the pod asks for it.
 func (t *diagnoser) expectedFixes(state *ClaimState, p problem.Problem) (fixes []string) {
-	if p.Reason == problem.CapabilityRefused &&
-		slices.ContainsFunc(slices.Concat(t.pod.Spec.InitContainers, t.pod.Spec.Containers), addsNetAdmin) {
+	containers := slices.Concat(t.pod.Spec.InitContainers, t.pod.Spec.Containers)
+	if p.Reason == problem.CapabilityRefused && slices.ContainsFunc(containers, addsNetAdmin) {
 		return []string{"do without it, or set the pool's podCapabilities: " + v2alpha1.CapabilitiesNetAdmin}
 	}
 	for i := range state.Devices {
@@ -100,56 +100,58 @@ func (t *diagnoser) commandsForNIC(d *inventory.ListedDevice) (commands []string
 	return commands
 }
 
-// adviceForReason returns the fix for a problem's reason, and what the plugin can add to its cause. Unlike the agent,
-// the plugin knows where the user has written the claim.
-func (t *diagnoser) adviceForReason(state *ClaimState, p problem.Problem) advice.Advice {
-	a := advice.Advice{Fix: t.asAdministrator(readAgentLog)}
+// adviceForReason returns the fix for a problem's reason, and what the plugin can append to its cause. Unlike the
+// agent, the plugin knows where the user has written the claim.
+func (t *diagnoser) adviceForReason(state *ClaimState, p problem.Problem) (fix, causeSuffix string) {
+	fix = t.asAdministrator(readAgentLog)
 	if p.Fix != "" {
-		a.Fix = removeCause
+		fix = removeCause
 	}
 	edit := t.editNetwork(p.Network)
 	sources := t.parameterSources(state)
 	switch p.Reason {
 	case problem.InvalidClaim:
-		a.Fix = "correct " + sources + ", and recreate the pod"
+		fix = "correct " + sources + ", and recreate the pod"
 	case problem.CapabilityRefused:
-		a.Fix = "drop that capability in the container's securityContext, and recreate the pod"
+		fix = "drop that capability in the container's securityContext, and recreate the pod"
 	case problem.InvalidAnnotation:
-		a.Fix = "correct or remove that annotation of the pod"
+		fix = "correct or remove that annotation of the pod"
 	case problem.NoNetwork:
-		a.Fix = "create the network, or correct its name in " + sources + ` and recreate the pod; ` +
+		fix = "create the network, or correct its name in " + sources + ` and recreate the pod; ` +
 			`"kubectl ndev list" shows the networks`
 	case problem.InvalidNetwork:
-		a.Fix = "correct the network" + edit
+		fix = "correct the network" + edit
 	case problem.NetworkConflict:
-		a.Cause = t.conflictOf(p.Network)
-		a.Fix = "correct the network" + edit
+		causeSuffix = t.conflictOf(p.Network)
+		fix = "correct the network" + edit
 	case problem.NamespaceRefused:
-		a.Cause = t.selectorOf(p.Network)
-		a.Fix = t.admitNamespace(p.Network)
+		causeSuffix = t.selectorOf(p.Network)
+		fix = t.admitNamespace(p.Network)
 	case problem.PoolRefused:
-		a.Fix = "use a class of those pools, or add the device's pool to the network" + edit
+		fix = "use a class of those pools, or add the device's pool to the network" + edit
 	case problem.NoAddress:
 		switch {
 		case p.Fix != "": // The agent knows more than that the network is full.
 		case slices.Contains(t.heldByOldPods, p.Network):
-			a = t.adviseRollout()
+			rollout := t.adviseRollout()
+			causeSuffix = "; " + rollout.Cause
+			fix = rollout.Fix
 		default:
-			a.Fix = `delete a pod that has an address ("kubectl ndev describe ` + p.Network + `"), or add a range or ` +
+			fix = `delete a pod that has an address ("kubectl ndev describe ` + p.Network + `"), or add a range or ` +
 				"subnet to the network" + edit
 		}
 	case problem.NoParent:
-		a.Fix = "give the node that NIC again, or recreate the pod so that it runs on another node"
+		fix = "give the node that NIC again, or recreate the pod so that it runs on another node"
 	case problem.DeviceGone:
-		a.Fix = "recreate the pod, so that the scheduler allocates another device"
+		fix = "recreate the pod, so that the scheduler allocates another device"
 	case problem.DeviceHeld:
-		a.Fix = `wait until that pod has stopped; if it was deleted by force, find it with "crictl pods" on the node`
+		fix = `wait until that pod has stopped; if it was deleted by force, find it with "crictl pods" on the node`
 	case problem.NotMovedByCNI:
-		a.Fix = "check those two annotations and that Multus runs, and recreate the pod"
+		fix = "check those two annotations and that Multus runs, and recreate the pod"
 	case problem.InterfaceNameTaken:
-		a.Fix = "set another podIfName in " + sources + ", and recreate the pod"
+		fix = "set another podIfName in " + sources + ", and recreate the pod"
 	}
-	return a
+	return fix, causeSuffix
 }
 
 // admitNamespace returns the fix for a network that the pod's namespace may not join.

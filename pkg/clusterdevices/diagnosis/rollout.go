@@ -17,8 +17,13 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
-// A rollout of up to three replicas starts a new pod before it stops an old one by default, so it never ends on a full
-// network. The role for viewers cannot read Deployments, so the pods' names show a rollout.
+// This file recognizes a rollout that waits for its own addresses. For example, the Deployment web has three replicas
+// on a network with three addresses. With up to three replicas, Kubernetes by default starts a new pod before it stops
+// an old one. The new pod web-7c9d5b6f4-x2k8q thus waits for an address, while web-5f6b8d9c7-m4n7p and the two other
+// old pods keep theirs until it is ready. The fix is to let one old pod stop first.
+//
+// The role for viewers cannot read Deployments, so the pods' names show the rollout: both start with "web-", but the
+// hashes of their templates, 7c9d5b6f4 and 5f6b8d9c7, differ.
 
 // deploymentOf returns the name of a pod's Deployment and the hash of its template. Both are empty for any other pod.
 func deploymentOf(pod *corev1.Pod) (name, hash string) {
@@ -53,7 +58,7 @@ func (t *diagnoser) readRollout(ctx context.Context) {
 func (t *diagnoser) adviseRollout() advice.Advice {
 	deployment, _ := deploymentOf(t.pod)
 	return advice.Advice{
-		Cause: "; the old pods of its Deployment keep their addresses until new pods are ready",
+		Cause: "the old pods of its Deployment keep their addresses until new pods are ready",
 		Fix: "let an old pod stop first: kubectl patch deployment -n " + t.pod.Namespace + " " + deployment +
 			` -p '{"spec":{"strategy":{"rollingUpdate":{"maxUnavailable":1}}}}'`,
 	}

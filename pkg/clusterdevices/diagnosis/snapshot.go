@@ -49,7 +49,7 @@ type Screening struct {
 
 // MayAskForDevices is false for a pod that [Snapshot.Screen] would ignore, whatever the snapshot has.
 func MayAskForDevices(pod *corev1.Pod) bool {
-	if pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed && !failedToStart(pod) {
+	if pod.Status.Phase == corev1.PodSucceeded || (pod.Status.Phase == corev1.PodFailed && !failedToStart(pod)) {
 		return false
 	}
 	return len(pod.Spec.ResourceClaims) > 0 || pod.Status.ExtendedResourceClaimStatus != nil ||
@@ -66,8 +66,8 @@ func failedToStart(pod *corev1.Pod) bool {
 }
 
 func hasRefusedContainer(pod *corev1.Pod) bool {
-	return slices.ContainsFunc(slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses),
-		func(s corev1.ContainerStatus) bool { return startFailure(s) != "" })
+	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
+	return slices.ContainsFunc(statuses, func(s corev1.ContainerStatus) bool { return startFailure(s) != "" })
 }
 
 // Screen takes the steps of [Diagnose] that concern a running pod, for each pod that asks for this driver's devices. It
@@ -173,19 +173,23 @@ func (t *diagnoser) asksForDevices() bool {
 
 // lacksAllocation reports whether a limit or a claim that may be for this driver has no devices.
 func (t *diagnoser) lacksAllocation() bool {
-	return slices.ContainsFunc(t.limits, t.mayBeOurLimit) || slices.ContainsFunc(t.Claims, func(state ClaimState) bool {
-		claim := t.claims[state.PodClaim]
-		if claim == nil {
+	return slices.ContainsFunc(t.limits, t.mayBeOurLimit) || slices.ContainsFunc(t.Claims, t.claimLacksAllocation)
+}
+
+func (t *diagnoser) claimLacksAllocation(state ClaimState) bool {
+	claim := t.claims[state.PodClaim]
+	if claim == nil {
+		return true
+	}
+	if allocation := claim.Status.Allocation; allocation != nil {
+		return slices.ContainsFunc(allocation.Devices.Results, t.onlyMonitors)
+	}
+	for _, r := range state.Requests {
+		if class, err := t.classes.Get(r.Class); err != nil || t.isOurClass(class) {
 			return true
 		}
-		if allocation := claim.Status.Allocation; allocation != nil {
-			return slices.ContainsFunc(allocation.Devices.Results, t.onlyMonitors)
-		}
-		return slices.ContainsFunc(state.Requests, func(r Request) bool {
-			class, err := t.classes.Get(r.Class)
-			return err != nil || t.isOurClass(class)
-		})
-	})
+	}
+	return false
 }
 
 // onlyMonitors reports whether a result of this driver has admin access. The agent refuses it, so the pod waits.

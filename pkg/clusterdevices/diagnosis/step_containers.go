@@ -4,7 +4,6 @@
 package diagnosis
 
 import (
-	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -31,7 +30,11 @@ var (
 func (t *diagnoser) checkContainers() {
 	for _, s := range slices.Concat(t.pod.Status.InitContainerStatuses, t.pod.Status.ContainerStatuses) {
 		if a, refused := t.explainContainer(startFailure(s)); refused {
-			if exited := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated); t.agentStartedAfter(exited) {
+			exited := s.State.Terminated
+			if exited == nil {
+				exited = s.LastTerminationState.Terminated
+			}
+			if t.agentStartedAfter(exited) {
 				a.Fix = "the agent has started since, so wait up to five minutes for kubelet to retry, or recreate the pod"
 			}
 			if w := s.State.Waiting; w != nil && w.Reason == "CreateContainerError" && t.attachedAfterRefusal() {
@@ -73,7 +76,7 @@ func (t *diagnoser) attachedAfterRefusal() (after bool) {
 		if !isReady(d) {
 			return false
 		}
-		after = after || e.Message != "" && !readySince(d).Before(&e.Last)
+		after = after || (e.Message != "" && !readySince(d).Before(&e.Last))
 	}
 	return after
 }

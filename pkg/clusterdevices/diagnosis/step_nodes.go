@@ -17,6 +17,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
+// This file explains why no node can give a pending pod its devices. A demand is one request or limit of the pod, and
+// an obstacle is what keeps the pod from one node.
+//
+// For example, a pod asks for one VF of the pool fast. All such VFs of node-1 and node-2 are in use, node-3 has a free
+// one but is cordoned, and node-4 has no such pool. The first two nodes have the same obstacle, so they share a
+// finding. It comes first, because those nodes are nearest to running the pod. The second finding says to uncordon
+// node-3. No finding names node-4, which may lack the pool on purpose. It would be named only if no node were nearer.
+
 // distance is how far a node is from running the pod. The nearest nodes come first, because in a mixed cluster most
 // nodes lack a device on purpose.
 type distance int
@@ -77,23 +85,44 @@ func (t *diagnoser) closed(node *corev1.Node) (o obstacle, found bool) {
 }
 
 // candidates returns the nodes on which the scheduler looks for devices.
-func (t *diagnoser) candidates() []*corev1.Node {
-	return slices.DeleteFunc(slices.Clone(t.nodes), func(node *corev1.Node) bool {
-		_, closed := t.closed(node)
-		return closed || !t.selects(node)
-	})
+func (t *diagnoser) candidates() (nodes []*corev1.Node) {
+	for _, node := range t.nodes {
+		if _, closed := t.closed(node); !closed && t.selects(node) {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
+// hasFailingSelector reports whether the selector of a demand fails on a candidate.
+func (t *diagnoser) hasFailingSelector() bool {
+	candidates := t.candidates()
+	for _, d := range t.demands {
+		for _, node := range candidates {
+			if d.Nodes[node.Name].Err != nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (t *diagnoser) fitsSomeNode() bool {
+	for _, fits := range t.fits {
+		if fits {
+			return true
+		}
+	}
+	return false
 }
 
 // checkNodes checks that some node has the devices, and otherwise says what each node lacks.
 func (t *diagnoser) checkNodes() {
 	// A selector that fails has a finding already, and its counts mean nothing.
-	fails := func(d *demand) bool {
-		return slices.ContainsFunc(t.candidates(), func(n *corev1.Node) bool { return d.Nodes[n.Name].Err != nil })
-	}
-	if slices.ContainsFunc(t.demands, fails) {
+	if t.hasFailingSelector() {
 		return
 	}
-	if !t.counted || !t.nodesRead || slices.Contains(slices.Collect(maps.Values(t.fits)), true) {
+	if !t.counted || !t.nodesRead || t.fitsSomeNode() {
 		return
 	}
 	nodes := map[obstacle][]string{}
@@ -214,8 +243,10 @@ func (t *diagnoser) competition() advice.Advice {
 	for _, d := range t.demands {
 		var attributes []string
 		for _, c := range t.claims[d.claim.PodClaim].Spec.Devices.Constraints {
-			if name := cmp.Or(c.MatchAttribute, c.DistinctAttribute); name != nil {
-				attributes = append(attributes, string(*name))
+			if c.MatchAttribute != nil {
+				attributes = append(attributes, string(*c.MatchAttribute))
+			} else if c.DistinctAttribute != nil {
+				attributes = append(attributes, string(*c.DistinctAttribute))
 			}
 		}
 		if len(attributes) > 0 {

@@ -26,7 +26,13 @@ func (t *diagnoser) checkSearch() {
 	}
 	const subject = "the scheduler times out while it tries the combinations of devices on "
 	nodes := slices.DeleteFunc(t.candidates(), func(n *corev1.Node) bool {
-		return !t.counted || match[1] != "" && n.Name != match[1] || match[1] == "" && t.unmetOn(n.Name) == nil
+		if !t.counted {
+			return true
+		}
+		if named := match[1]; named != "" {
+			return n.Name != named
+		}
+		return t.unmetOn(n.Name) == nil
 	})
 	if len(nodes) == 0 {
 		kind := Mistake
@@ -48,7 +54,8 @@ func (t *diagnoser) checkSearch() {
 		pools = append(pools, d.Nodes[node.Name].PoolsOfVFs...)
 	}
 	prevention := "list the most specific requests first, or use one request with a count"
-	pools = slices.Compact(slices.Sorted(slices.Values(pools)))
+	slices.Sort(pools)
+	pools = slices.Compact(pools)
 	if len(pools) > 0 {
 		prevention = "set publish: PFs in the pools " + advice.Some(pools)
 	}
@@ -65,7 +72,8 @@ func (t *diagnoser) wantedOf(d *demand) string {
 	if len(pools) == 0 {
 		return "a device for " + t.demandSubject(d)
 	}
-	return "a device of pool " + advice.Some(slices.Compact(slices.Sorted(slices.Values(pools))))
+	slices.Sort(pools)
+	return "a device of pool " + advice.Some(slices.Compact(pools))
 }
 
 // expectsPreemption reports whether the pod would evict other pods for a device plugin's resource.

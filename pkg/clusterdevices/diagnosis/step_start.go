@@ -229,7 +229,7 @@ func (t *diagnoser) quoteEvent(state *ClaimState, e Event) {
 		return
 	case e.Reason == "FailedMount" || e.Reason == "FailedAttachVolume":
 		a = advice.Advice{Cause: strconv.Quote(e.Message), Fix: "provide the volume; kubelet prepares the devices after it"}
-	case e.Reason == "NetworkNotReady" || e.Reason == failedSandbox && !p.FromAgent:
+	case e.Reason == "NetworkNotReady" || (e.Reason == failedSandbox && !p.FromAgent):
 		a.Cause = strconv.Quote(e.Message)
 		a.Fix = t.asAdministrator("check the node's container runtime and its primary CNI plugin")
 	case isUnauthorized(p):

@@ -149,7 +149,7 @@ func (t *diagnoser) checkRisks() {
 			t.checkForeignParameters(state)
 		}
 		// The rest may be why the device is not in the pod.
-		if t.checkAgentOf(d) || hasCause && !isReady(d) {
+		if t.checkAgentOf(d) || (hasCause && !isReady(d)) {
 			continue
 		}
 		if slices.ContainsFunc(d.Problems, func(p inventory.DeviceProblem) bool { return p.Kind == "slice" }) {

@@ -18,6 +18,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
+// This file predicts the agent's answer to a wish, which is a network's request for devices on a node. It has only the
+// interfaces that the NodeConfig's status lists.
+//
+// For example, a new network asks for macvlan devices on eth1:
+//
+//   - If the node lists eth1 as an ordinary NIC with a carrier, the wish gets devices, with the MTU of eth1 as a limit.
+//   - If the node lists all its interfaces and eth1 is not among them, the agent would skip the wish.
+//   - If eth1 has no carrier, or is missing from a list that is incomplete, the wish is undecided: only the agent can
+//     tell.
+
 // host is what a node reports about its NICs.
 type host struct {
 	config *nodeConfig
@@ -84,7 +94,7 @@ func (h host) statusOf(o *wishes.Outcome, needsRDMA bool) (s v2alpha1.WishStatus
 	name := cmp.Or(h.node.NICs[o.Port.NIC], o.Port.NIC)
 	nic, isInUse := h.inUse[poolfilter.Port{Manager: o.Port.Manager, NIC: name}]
 	link, exists := h.links[name]
-	if needsRDMA && (!isInUse || nic.NoRDMA && o.Port.IsParent()) {
+	if needsRDMA && (!isInUse || (nic.NoRDMA && o.Port.IsParent())) {
 		undecided = "it reports the RDMA device only of a NIC that it uses"
 	}
 	switch {
@@ -92,7 +102,9 @@ func (h host) statusOf(o *wishes.Outcome, needsRDMA bool) (s v2alpha1.WishStatus
 	case exists:
 		nic = nicOf(o.Port.Manager, link)
 		s.Skipped = refusalOf(&o.Wish, link)
-		undecided = cmp.Or(doubtAbout(&o.Wish, link), undecided)
+		if doubt := doubtAbout(&o.Wish, link); doubt != "" {
+			undecided = doubt
+		}
 	case len(h.links) == 0:
 		undecided = "it does not report its interfaces"
 	case h.config.Status.MoreInterfaces:
@@ -118,7 +130,8 @@ func (h host) statusOf(o *wishes.Outcome, needsRDMA bool) (s v2alpha1.WishStatus
 
 // mayBeOnVF reports whether a wish's parent is missing from a list that leaves out the node's idle VFs.
 func (h host) mayBeOnVF(o *wishes.Outcome) bool {
-	if o.Skipped != "" || o.Wish.Macvlan == nil && o.Wish.IPvlan == nil || h.node.NICs[o.Port.NIC] != "" {
+	hasParent := o.Wish.Macvlan != nil || o.Wish.IPvlan != nil
+	if o.Skipped != "" || !hasParent || h.node.NICs[o.Port.NIC] != "" {
 		return false
 	}
 	return slices.ContainsFunc(h.config.Status.Interfaces, func(link v2alpha1.HostInterface) bool {

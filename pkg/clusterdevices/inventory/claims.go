@@ -123,8 +123,10 @@ func isNote(c metav1.Condition) bool {
 	case netpolicy.ReasonEnforced:
 		return strings.Contains(c.Message, netpolicy.IsolatedBy) // Otherwise the note would name no policy.
 	}
-	return c.Type == claimdevices.ConditionSpoofingPossible || claimdevices.WeightOf(c.Reason) == claimdevices.Note ||
-		c.Type == claimdevices.ConditionFramesDropped && traffic.ParseCause(c.Reason).IsIntended()
+	if c.Type == claimdevices.ConditionSpoofingPossible || claimdevices.WeightOf(c.Reason) == claimdevices.Note {
+		return true
+	}
+	return c.Type == claimdevices.ConditionFramesDropped && traffic.ParseCause(c.Reason).IsIntended()
 }
 
 // isProblem goes by a condition's status and reason alone. Healthy stays true for a fault under which traffic passes.

@@ -262,7 +262,7 @@ func (o *Options) selects(d *ListedDevice) bool {
 	return (o.Node == "" || d.Node == o.Node) &&
 		(o.Pool == "" || d.Pool == o.Pool) &&
 		(o.Namespace == "" || d.Use != nil) &&
-		(o.Network == "" || d.Use != nil && d.Use.Network == o.Network) &&
+		(o.Network == "" || (d.Use != nil && d.Use.Network == o.Network)) &&
 		(!o.Unhealthy || len(d.Problems) > 0)
 }
 

@@ -106,7 +106,10 @@ func (a addressing) selectsNode(s *v2alpha1.NetworkSubnet, fallback bool) bool {
 		return true
 	}
 	set := a.nodeLabels()
-	return set == nil && fallback || set != nil && s.Selects(set)
+	if set == nil {
+		return fallback
+	}
+	return s.Selects(set)
 }
 
 // subnetOf returns the subnet that has the address, or nil, and why a new pod could not have that address.

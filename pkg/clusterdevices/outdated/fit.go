@@ -20,6 +20,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 )
 
+// This file finds out whether a running pod could get its device again after its network has changed. It asks twice:
+// for the same claim, which the agent prepares again after a reboot of the node, and for the new claim of a recreated
+// pod.
+//
+// For example, a pod has a macvlan device on eth1, whose MTU is 1500, and the network's MTU rises from 1500 to 9000.
+// The agent would refuse both claims, so the difference says that the pod will not survive a reboot, and that a
+// recreated pod would not start. If the device is a VF, and the agent is waiting to raise the MTU of its PF to 9000,
+// neither claim counts as refused. The difference then says that all pods on the PF must stop first.
+
 // fit asks package devicefit whether a prepared device could have the present settings of its network.
 type fit struct {
 	// had is what the device was prepared with. rebooted is what the same claim would get now. recreated is for a new
@@ -56,7 +65,10 @@ func (d Device) newFit(r record, request string, network *v2alpha1.CiliumNetwork
 	if wish := spec.Wish(); wish != nil {
 		f.pool = wishes.Pool(wish)
 		manager = wishes.PortOf(wish).Manager
-		nics = cmp.Or(wishes.StatusOf(config, wish.Key), &v2alpha1.WishStatus{}).NICs
+		nics = nil
+		if status := wishes.StatusOf(config, wish.Key); status != nil {
+			nics = status.NICs
+		}
 		if serving.WishOf(config, wish).RaisesMTU {
 			comingMTU = wish.SRIOV.MTU
 		}
@@ -66,11 +78,7 @@ func (d Device) newFit(r record, request string, network *v2alpha1.CiliumNetwork
 			f.pool = p
 		}
 	}
-	nics = slices.DeleteFunc(slices.Clone(nics), func(nic v2alpha1.NICStatus) bool { return nic.Manager != manager })
-	if len(nics) == 0 {
-		nics = []v2alpha1.NICStatus{{Manager: manager, Name: "its NIC"}}
-	}
-	for _, nic := range nics {
+	for _, nic := range nicsOf(manager, nics) {
 		if nic.MaxMTU != 0 && nic.MaxMTU < comingMTU {
 			f.awaitsDrain = f.awaitsDrain || f.recreated.MTU() > int(nic.MaxMTU)
 			nic.MaxMTU = comingMTU
@@ -79,6 +87,19 @@ func (d Device) newFit(r record, request string, network *v2alpha1.CiliumNetwork
 		f.isOnNodeNIC = f.isOnNodeNIC || nic.NodeNIC
 	}
 	return f
+}
+
+// nicsOf returns the NICs of one device manager. If the node reports none, it returns one NIC without limits.
+func nicsOf(manager string, all []v2alpha1.NICStatus) (nics []v2alpha1.NICStatus) {
+	for _, nic := range all {
+		if nic.Manager == manager {
+			nics = append(nics, nic)
+		}
+	}
+	if len(nics) == 0 {
+		return []v2alpha1.NICStatus{{Manager: manager, Name: "its NIC"}}
+	}
+	return nics
 }
 
 func (f fit) differences() (found List) {

@@ -88,7 +88,7 @@ func (d Device) deviceRefusal(r record, spec *networkSpec, known Cluster) List {
 	case devicekind.Of(r.manager).IsBuiltIn() && r.manager != port.Manager:
 		return List{lostAtReboot(Starts, "its device is of the kind %s, but the network now names %s",
 			r.manager, port.Manager)}
-	case slices.ContainsFunc(serving.PoolStatus(config, pool).PFs, func(pf string) bool { return slices.Contains(status.PFs, pf) }):
+	case haveCommonPF(serving.PoolStatus(config, pool).PFs, status.PFs):
 	case status.Pool != pool && !slices.ContainsFunc(config.Spec.Pools, mayHaveNIC):
 		return List{lostAtReboot(Starts, "its device is not on %s, which the network names now", port.NIC)}
 	}
@@ -109,7 +109,7 @@ func (d Device) parameters(source resourceapi.AllocationConfigSource, request st
 
 // macRefusal returns a difference if the pod has chosen its MAC address, and the network no longer allows that.
 func (d Device) macRefusal(r record, request string, spec *networkSpec) List {
-	isChosen := d.ownParameters(request).MAC != "" || r.Annotated != nil && r.Annotated.MAC != ""
+	isChosen := d.ownParameters(request).MAC != "" || (r.Annotated != nil && r.Annotated.MAC != "")
 	if isChosen && !spec.AllowChosenMAC {
 		return List{lostAtReboot(Fails, "the network's allowChosenMAC no longer lets it choose its MAC address")}
 	}
@@ -132,7 +132,13 @@ func (a addressing) refusals(rule func() string) (found List) {
 		return List{lostAtReboot(MayFail, "no subnet selects that node")}
 	}
 	for _, fixed := range a.Addresses {
-		if fixed.IsInline() && a.own.HasAddresses() || !fixed.IsInline() && !a.canAssign(fixed.Addr, rule) {
+		var isLost bool
+		if fixed.IsInline() {
+			isLost = a.own.HasAddresses()
+		} else {
+			isLost = !a.canAssign(fixed.Addr, rule)
+		}
+		if isLost {
 			d := lostAtReboot(Fails, "the network can no longer give it its fixed address %s", fixed)
 			d.LosesFixedAddress = true
 			found = append(found, d)
@@ -143,8 +149,23 @@ func (a addressing) refusals(rule func() string) (found List) {
 
 func (a addressing) canAssign(addr netip.Addr, rule func() string) bool {
 	local := v2alpha1.CiliumNetworkDriverNetwork{Spec: *a.own}
-	local.Spec.Subnets = slices.DeleteFunc(slices.Clone(a.own.Subnets),
-		func(s v2alpha1.NetworkSubnet) bool { return !a.selectsNode(&s, true) })
-	return local.Spec.ManagedAddresses().Contains(addr) ||
-		local.SpareAddresses(nil, nil).Contains(addr) && slices.Contains([]string{"", v2alpha1.ClaimsAny}, rule())
+	local.Spec.Subnets = nil
+	for _, s := range a.own.Subnets {
+		if a.selectsNode(&s, true) {
+			local.Spec.Subnets = append(local.Spec.Subnets, s)
+		}
+	}
+	if local.Spec.ManagedAddresses().Contains(addr) {
+		return true
+	}
+	return local.SpareAddresses(nil, nil).Contains(addr) && slices.Contains([]string{"", v2alpha1.ClaimsAny}, rule())
+}
+
+func haveCommonPF(a, b []string) bool {
+	for _, pf := range a {
+		if slices.Contains(b, pf) {
+			return true
+		}
+	}
+	return false
 }

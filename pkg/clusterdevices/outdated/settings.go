@@ -32,8 +32,8 @@ type record struct {
 
 func newRecord(stored claimconfig.Record) record {
 	function := claimdevices.PCIFunctionOf(stored)
-	lacksInterface := stored.Config.Userspace ||
-		stored.Manager == devicekind.SRIOV && function.PCIAddr != "" && function.KernelIfName == ""
+	isVFWithoutInterface := stored.Manager == devicekind.SRIOV && function.PCIAddr != "" && function.KernelIfName == ""
+	lacksInterface := stored.Config.Userspace || isVFWithoutInterface
 	return record{stored.Config, stored.Manager.String(), lacksInterface && stored.Config.Driver == ""}
 }
 
@@ -44,7 +44,7 @@ func (r record) addressHolder() addressHolder {
 	vm := r.Joined.VirtualMachine
 	return addressHolder{
 		isVirtualMachine: vm != nil,
-		isReserved:       r.Joined.Reservation != nil || vm != nil && vm.Reserved,
+		isReserved:       r.Joined.Reservation != nil || (vm != nil && vm.Reserved),
 	}
 }
 

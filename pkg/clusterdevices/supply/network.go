@@ -91,7 +91,12 @@ func UnmetField(n *v2alpha1.CiliumNetworkDriverNetwork, configs ...*v2alpha1.Cil
 	if hasRails {
 		field = "spec.rails"
 	}
-	absent := slices.DeleteFunc(slices.Clone(listed), func(pool string) bool { return slices.Contains(pools, pool) })
+	var absent []string
+	for _, pool := range listed {
+		if !slices.Contains(pools, pool) {
+			absent = append(absent, pool)
+		}
+	}
 	if wish == nil && len(absent) > 0 && (hasRails || len(absent) == len(listed)) {
 		return advice.Advice{
 			Cause: fmt.Sprintf("network %s needs the pool %s, but the pools in effect are: %s", n.Name,

@@ -19,7 +19,10 @@ func EditClusterConfig(config *v2alpha1.CiliumNetworkDriverClusterConfig) string
 // config, or a NodeConfig that was generated from it.
 func editAdvice(object metav1.Object, shortKind, name string) string {
 	if tool := managedby.Tool(object); tool != "" {
-		kind := map[string]string{"ndcc": "ClusterConfig", "ndnc": "NodeConfig"}[shortKind]
+		kind := "NodeConfig"
+		if shortKind == "ndcc" {
+			kind = "ClusterConfig"
+		}
 		return "edit the file from which " + tool + " applies " + kind + " " + name
 	}
 	return "kubectl edit " + shortKind + " " + name

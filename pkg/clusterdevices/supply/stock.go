@@ -4,7 +4,6 @@
 package supply
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -95,7 +94,9 @@ func holderOf(claim *resourceapi.ResourceClaim, r resourceapi.DeviceRequestAlloc
 	for _, c := range claim.Status.Allocation.Devices.Config {
 		applies := len(c.Requests) == 0 || slices.Contains(c.Requests, r.Request) || slices.Contains(c.Requests, base)
 		if applies && c.Opaque != nil {
-			h.Network = cmp.Or(NetworkIn(c.Opaque, []string{r.Driver}), h.Network)
+			if named := NetworkIn(c.Opaque, []string{r.Driver}); named != "" {
+				h.Network = named
+			}
 		}
 	}
 	return h
@@ -171,7 +172,9 @@ func (c *Counter) Add(ctx context.Context, slice *resourceapi.ResourceSlice, tak
 			s.Waiting = append(s.Waiting, taken.waiting[id]...)
 		case tainted:
 			s.Tainted = s.Tainted + 1
-			s.Taint = cmp.Or(s.Taint, taint)
+			if s.Taint.IsEmpty() {
+				s.Taint = taint
+			}
 		default:
 			s.Free++
 			if s.Free > 1 && !isPF && Attribute(d, "pfName") != "" {

@@ -9,13 +9,18 @@ import (
 	"github.com/google/cel-go/common/types"
 	"github.com/google/cel-go/common/types/ref"
 	"github.com/google/cel-go/common/types/traits"
-	"k8s.io/dynamic-resource-allocation/cel"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 )
 
 // This file evaluates selectors for devices that no node publishes, such as those of an empty pool.
+//
+// For example, a class requires that the attribute pool is "fast" and that the attribute vendor is "8086". The config
+// of a pool gives the first attribute, but only the node knows the second. For the pool slow, the expression is false
+// whatever the vendor is, so the class cannot use that pool. For the pool fast, the expression fails on the unknown
+// vendor, which counts as "may match". The class also asks for the pool fast, because it could not use the same pool
+// under another name.
 
 // sketch has the attributes of a device that follow from a config.
 type sketch map[string]string
@@ -50,18 +55,23 @@ func (p partial) Contains(key ref.Val) ref.Val {
 // mayMatch reports whether the selector can match a device of this driver. An error means that it can: the result
 // depends on what the sketch lacks, or the expression is too new for this program.
 func (s Selector) mayMatch(device sketch) bool {
-	return slices.ContainsFunc(s.drivers, func(driver string) bool {
-		attributes := partial{types.NewStringStringMap(types.DefaultTypeAdapter, device)}
-		domains := partial{types.NewStringInterfaceMap(types.DefaultTypeAdapter, map[string]any{driver: attributes})}
-		variables := map[string]any{"device": map[string]any{"driver": driver, "attributes": domains}}
-		return !slices.ContainsFunc(s.expressions, func(e cel.CompilationResult) bool {
-			if e.Error != nil {
-				return false
-			}
-			result, _, _ := e.Program.Eval(variables)
-			return result == types.False
-		})
-	})
+	return slices.ContainsFunc(s.drivers, func(driver string) bool { return s.mayMatchAs(driver, device) })
+}
+
+// mayMatchAs is [Selector.mayMatch] for one name of the driver.
+func (s Selector) mayMatchAs(driver string, device sketch) bool {
+	attributes := partial{types.NewStringStringMap(types.DefaultTypeAdapter, device)}
+	domains := partial{types.NewStringInterfaceMap(types.DefaultTypeAdapter, map[string]any{driver: attributes})}
+	variables := map[string]any{"device": map[string]any{"driver": driver, "attributes": domains}}
+	for _, e := range s.expressions {
+		if e.Error != nil {
+			continue
+		}
+		if result, _, _ := e.Program.Eval(variables); result == types.False {
+			return false
+		}
+	}
+	return true
 }
 
 // IsForOtherDriver reports whether the selector can match no device of this driver.

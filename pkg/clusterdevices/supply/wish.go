@@ -4,8 +4,9 @@
 package supply
 
 import (
-	resourceapi "k8s.io/api/resource/v1"
 	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
@@ -22,15 +23,18 @@ func IsFor(d *resourceapi.Device, wish *v2alpha1.Wish) bool {
 
 // RefusesNetRaw reports whether the wish gives the devices of a node only to pods that drop NET_RAW.
 func RefusesNetRaw(wish *v2alpha1.Wish, on serving.Wish) bool {
-	return wish.PodCapabilities == v2alpha1.CapabilitiesNone ||
-		wish.PodCapabilities == "" && slices.ContainsFunc(on.NICs, func(nic v2alpha1.NICStatus) bool { return nic.NodeNIC })
+	if wish.PodCapabilities != "" {
+		return wish.PodCapabilities == v2alpha1.CapabilitiesNone
+	}
+	return slices.ContainsFunc(on.NICs, func(nic v2alpha1.NICStatus) bool { return nic.NodeNIC })
 }
 
 // AdviseFor is [Advise] for a verdict on a network.
 func AdviseFor(n *v2alpha1.CiliumNetworkDriverNetwork, config *v2alpha1.CiliumNetworkDriverNodeConfig, v serving.Verdict,
 ) advice.Advice {
+	isAboutDevice := v.Cause == serving.Skipped || v.Cause == serving.Unmet || v.Cause == serving.Empty
 	switch {
-	case n.Spec.Device == nil || v.Cause != serving.Skipped && v.Cause != serving.Unmet && v.Cause != serving.Empty:
+	case n.Spec.Device == nil || !isAboutDevice:
 		return Advise(config, v)
 	case v.State == serving.Waiting:
 		return advice.Split(v.String(), "wait for the change, or restore spec.device of network "+n.Name+EditNetwork(n))

@@ -29,6 +29,9 @@ func Split(message, fallback string) Advice {
 	return Advice{cause, cmp.Or(fix, fallback)}
 }
 
+// IsEmpty reports whether the advice has neither a cause nor a fix.
+func (a Advice) IsEmpty() bool { return a == Advice{} }
+
 // Some lists the first few names, and counts the others.
 func Some(names []string) string {
 	const shown = 3
