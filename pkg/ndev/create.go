@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -115,9 +113,12 @@ func oneNetwork(cmd *cobra.Command, args []string) error {
 // complete checks the flags that are not part of the request, and fills in the rest of the request.
 func (c *creation) complete(cmd *cobra.Command) error {
 	deviceFlags := provision.DeviceFlags()
-	chosen := slices.DeleteFunc(slices.Collect(maps.Keys(deviceFlags)), func(manager string) bool {
-		return !cmd.Flags().Changed(deviceFlags[manager])
-	})
+	var chosen []string
+	for manager, flag := range deviceFlags {
+		if cmd.Flags().Changed(flag) {
+			chosen = append(chosen, manager)
+		}
+	}
 	switch {
 	case len(chosen) > 1:
 		return errors.New("name the nodes' interface with one of --macvlan, --ipvlan, --bridge, --sriov and --nic")

@@ -59,7 +59,7 @@ The exit status is 0 for no change, 2 for safe, 3 for unknown, 4 for harmful, an
 			if err != nil {
 				return err
 			}
-			return exitWith(cmd, map[diff.Verdict]exitStatus{diff.Safe: 2, diff.Unknown: 3, diff.Harmful: 4}[result.Verdict])
+			return exitWith(cmd, exitStatusOf(result.Verdict))
 		},
 	}
 	cmd.Flags().StringSliceVarP(&files, "filename", "f", nil,
@@ -68,4 +68,17 @@ The exit status is 0 for no change, 2 for safe, 3 for unknown, 4 for harmful, an
 	cmd.Flags().StringArrayVar(&accept, "accept", nil,
 		"A network whose effects on its nodes and pods are expected, as NAME, or as NAME=FIELD,... if only those may change")
 	return cmd
+}
+
+func exitStatusOf(verdict diff.Verdict) exitStatus {
+	switch verdict {
+	case diff.Safe:
+		return 2
+	case diff.Unknown:
+		return 3
+	case diff.Harmful:
+		return 4
+	default:
+		return 0
+	}
 }

@@ -4,7 +4,6 @@
 package ndev
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 
@@ -44,7 +43,11 @@ func listCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.
 				return err
 			}
 			for _, n := range list.Items {
-				if warning := cmp.Or(n.Trouble.Cause, n.SharedVLAN); warning != "" {
+				warning := n.Trouble.Cause
+				if warning == "" {
+					warning = n.SharedVLAN
+				}
+				if warning != "" {
 					cmd.PrintErrf("Warning: network %s: %s\n", n.Name, advice.Safe(warning))
 				}
 			}

@@ -4,7 +4,6 @@
 package ndev
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -61,7 +60,10 @@ ARP or neighbor discovery, and counts the drops of a bandwidth limit.
   kubectl ndev observe app --top`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := cmp.Or(o.check(args, print.output), o.connect(config)); err != nil {
+			if err := o.check(args, print.output); err != nil {
+				return err
+			}
+			if err := o.connect(config); err != nil {
 				return err
 			}
 			ctx, stop := untilSignal(cmd.Context())
@@ -241,14 +243,16 @@ func (o *observing) print(object any, line string) (err error) {
 	return err
 }
 
-func (o *observing) printPeers(peers []observe.Peer) (err error) {
+func (o *observing) printPeers(peers []observe.Peer) error {
 	if !o.isJSON {
 		return observe.PrintPeers(o.out, peers)
 	}
 	for _, p := range peers {
-		err = cmp.Or(err, o.print(p, ""))
+		if err := o.print(p, ""); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 func (o *observing) redraw() {

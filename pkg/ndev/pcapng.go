@@ -4,7 +4,6 @@
 package ndev
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -55,7 +54,10 @@ func (w *pcapngWriter) Write(b traffic.Batch) error {
 			return err
 		}
 		if w.Frames == w.Limit {
-			return cmp.Or(w.file.Flush(), errEnoughFrames)
+			if err := w.file.Flush(); err != nil {
+				return err
+			}
+			return errEnoughFrames
 		}
 	}
 	return w.file.Flush()

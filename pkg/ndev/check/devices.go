@@ -71,7 +71,7 @@ func (c *checker) planDevices(ctx context.Context) ([]step, error) {
 func findNamed(all []inventory.ListedDevice, names []string) (found []inventory.ListedDevice, _ error) {
 	for _, name := range names {
 		i := slices.IndexFunc(all, func(d inventory.ListedDevice) bool {
-			return name == nameOf(d) || d.HostInterface != "" && name == d.Node+"/"+d.HostInterface
+			return name == nameOf(d) || (d.HostInterface != "" && name == d.Node+"/"+d.HostInterface)
 		})
 		switch {
 		case i < 0:

@@ -84,7 +84,10 @@ func (p *page) cards(results []Result) {
 	p.table("Cards", "PCI ID", "Driver", "Firmware", "Mode", "Most VFs", "Ports")
 	ports := map[string]int{}
 	for _, r := range results {
-		for _, pf := range cmp.Or(r.Node, &checkreport.Report{}).PFs {
+		if r.Node == nil {
+			continue
+		}
+		for _, pf := range r.Node.PFs {
 			ports[line(pf.ID, pf.Driver, pf.Firmware, pf.Mode, pf.MaxVFs)]++
 		}
 	}
@@ -105,9 +108,11 @@ func (p *page) devices(results []Result) {
 		}
 		p.table(fmt.Sprintf("%s of %s, firmware %s: %s in %s", kind, cell(r.card), cell(r.card.firmware), r.Outcome,
 			seconds(r.Seconds)), "Feature", "Result", "Frame passed", "Restored", "Time")
-		for _, f := range cmp.Or(r.Device, &checkreport.DeviceReport{}).Results {
-			p.row(f.Feature, f.Verdict(), yesNo(f.FramePassed), yesNo(f.Restored),
-				seconds((f.Prepare + f.Attach + f.Detach + f.Release).Seconds()))
+		if r.Device != nil {
+			for _, f := range r.Device.Results {
+				p.row(f.Feature, f.Verdict(), yesNo(f.FramePassed), yesNo(f.Restored),
+					seconds((f.Prepare + f.Attach + f.Detach + f.Release).Seconds()))
+			}
 		}
 		fmt.Fprintf(p, "\n%s\n", checkreport.Legend)
 	}

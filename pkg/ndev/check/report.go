@@ -6,7 +6,6 @@ package check
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -68,8 +67,13 @@ func newReport() *Report {
 // DeepCopyObject implements [runtime.Object]. A shallow copy is enough for printers.
 func (r *Report) DeepCopyObject() runtime.Object { return new(*r) }
 
-func (r *Report) of(part Part) []Result {
-	return slices.DeleteFunc(slices.Clone(r.Results), func(result Result) bool { return result.Part != part })
+func (r *Report) of(part Part) (results []Result) {
+	for _, result := range r.Results {
+		if result.Part == part {
+			results = append(results, result)
+		}
+	}
+	return results
 }
 
 func count(results []Result, outcome connectivity.Outcome) (n int) {

@@ -31,8 +31,12 @@ func classFor(class *resourceapi.DeviceClass, network string) *deviceClass {
 			Network, Driver       string
 			Vlan, Addresses, Bond json.RawMessage
 		}
-		if config.Opaque == nil || json.Unmarshal(config.Opaque.Parameters.Raw, &p) != nil ||
-			p.Network != "" && p.Network != network || p.Driver != "" || p.Vlan != nil || p.Addresses != nil || p.Bond != nil {
+		if config.Opaque == nil || json.Unmarshal(config.Opaque.Parameters.Raw, &p) != nil {
+			return nil
+		}
+		namesOtherNetwork := p.Network != "" && p.Network != network
+		changesDevice := p.Driver != "" || p.Vlan != nil || p.Addresses != nil || p.Bond != nil
+		if namesOtherNetwork || changesDevice {
 			return nil
 		}
 		c.namesNetwork = c.namesNetwork || p.Network != ""

@@ -75,7 +75,7 @@ func (p *port) isStuck(d delay) bool {
 
 // lacksResources is false for a wait for a DHCP server, whose answer depends on the wiring.
 func (p *port) lacksResources(e *corev1.Event) bool {
-	return e.Reason == failedScheduling || e.Reason == waitsForAddress && p.segment.DHCP == nil
+	return e.Reason == failedScheduling || (e.Reason == waitsForAddress && p.segment.DHCP == nil)
 }
 
 // giveUp records why the port's pod did not start. The event may be nil.

@@ -98,7 +98,9 @@ func (g *group) recordOutcomes() {
 		}
 		if c.passesFullMTU() {
 			c.from.FullMTU.pass()
-			cmp.Or(c.to, c.from).FullMTU.pass()
+			if c.to != nil {
+				c.to.FullMTU.pass()
+			}
 		}
 	}
 }

@@ -15,6 +15,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/ndev/connectivity/probe"
 )
 
+// This file chooses which test pods probe each other. A port is one interface of a node, with a test pod on it.
+//
+// Take five nodes with the ports A to E, where the switch has put C and D into the wrong VLAN. In the first round, each
+// port probes its gateway and the next two ports: A probes B and C, B probes C and D, and so on around the ring.
+// The probes that pass connect the ports into two islands, {A, B, E} and {C, D}. The first island is the best one,
+// because it reaches the gateway. In the second round, C and D each probe two ports of the best island. These probes
+// fail too, so C and D are really cut off, and do not only have failed neighbors in the ring.
+
 const (
 	// fanOut is the number of ports that each port probes in one step.
 	fanOut = 2
@@ -40,7 +48,7 @@ type check struct {
 func (c *check) passesFullMTU() bool { return c.Largest >= c.MTU }
 
 // reaches accepts a gateway that answers only ARP or neighbor discovery, as many virtual routers do.
-func (c *check) reaches() bool { return c.Largest > 0 || c.to == nil && c.Resolved }
+func (c *check) reaches() bool { return c.Largest > 0 || (c.to == nil && c.Resolved) }
 
 // group holds the ports of one segment that have routes to each other in one IP family.
 type group struct {
@@ -228,12 +236,13 @@ func compareIslands(a, b *island) int { return cmp.Or(b.gateway-a.gateway, len(b
 func (g *group) islands(passed func(*check) bool) (islands []*island) {
 	neighbors := map[*port][]*port{}
 	for _, c := range filter(g.checks, passed) {
-		neighbors[c.from], neighbors[c.to] = append(neighbors[c.from], c.to), append(neighbors[c.to], c.from)
+		neighbors[c.from] = append(neighbors[c.from], c.to)
+		neighbors[c.to] = append(neighbors[c.to], c.from)
 	}
 	of := map[*port]*island{}
 	var visit func(*port, *island)
 	visit = func(p *port, i *island) {
-		if p == nil {
+		if p == nil { // The check is of a gateway.
 			i.gateway = 1
 		} else if of[p] == nil {
 			of[p] = i

@@ -4,7 +4,6 @@
 package connectivity
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +72,10 @@ func (s *pods) test(ctx context.Context, ports []*port, prober prober) (_ *Repor
 		return nil, err
 	}
 	if err := s.awaitStart(ctx, wanted, startBy); err != nil {
-		return nil, cmp.Or(context.Cause(ctx), err)
+		if cause := context.Cause(ctx); cause != nil {
+			return nil, cause
+		}
+		return nil, err
 	}
 	groups, err := measure(ctx, prober, ports, s.Progress)
 	if err != nil {
@@ -169,16 +171,21 @@ func (s *pods) cleanUp(ctx context.Context, ports []*port) error {
 	claims := s.kube.ResourceV1().ResourceClaims(s.Namespace)
 	failures := make(chan error, len(ports))
 	err := forEach(ctx, ports, func(p *port) error {
-		if err := cmp.Or(
-			ignoreNotFound(pods.Delete(ctx, p.pod, metav1.DeleteOptions{})),
-			ignoreNotFound(claims.Delete(ctx, p.pod, metav1.DeleteOptions{})),
-		); err != nil {
-			failures <- err
+		// The claim must be deleted even if its pod could not be.
+		podErr := ignoreNotFound(pods.Delete(ctx, p.pod, metav1.DeleteOptions{}))
+		claimErr := ignoreNotFound(claims.Delete(ctx, p.pod, metav1.DeleteOptions{}))
+		if podErr != nil {
+			failures <- podErr
+		} else if claimErr != nil {
+			failures <- claimErr
 		}
 		return nil // one failure must not leave the other pods running
 	})
 	close(failures)
-	if err := cmp.Or(<-failures, err); err != nil {
+	if first := <-failures; first != nil {
+		return first
+	}
+	if err != nil {
 		return err
 	}
 	return wait.PollUntilContextCancel(ctx, pollInterval, true, func(ctx context.Context) (bool, error) {

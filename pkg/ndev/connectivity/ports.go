@@ -79,14 +79,16 @@ func CheckNetwork(network *v2alpha1.CiliumNetworkDriverNetwork, namespace *corev
 
 // isFull reports whether pods have taken all addresses of an IP family.
 func isFull(subnets []v2alpha1.NetworkSubnetStatus) bool {
-	hasFree := map[bool]bool{}
-	hasTaken := map[bool]bool{}
+	var ipv4, ipv6 struct{ hasFree, hasTaken bool }
 	for _, s := range subnets {
-		isIPv6 := strings.Contains(s.CIDR, ":")
-		hasFree[isIPv6] = hasFree[isIPv6] || s.Free > 0
-		hasTaken[isIPv6] = hasTaken[isIPv6] || s.Used+s.Reserved > 0
+		family := &ipv4
+		if strings.Contains(s.CIDR, ":") {
+			family = &ipv6
+		}
+		family.hasFree = family.hasFree || s.Free > 0
+		family.hasTaken = family.hasTaken || s.Used+s.Reserved > 0
 	}
-	return hasTaken[false] && !hasFree[false] || hasTaken[true] && !hasFree[true]
+	return (ipv4.hasTaken && !ipv4.hasFree) || (ipv6.hasTaken && !ipv6.hasFree)
 }
 
 // keepsAddresses reports whether the network's pods use the addresses that their NICs had on the host.
@@ -191,7 +193,7 @@ func (p *port) isOn(parent poolfilter.Port) bool {
 	return slices.ContainsFunc(p.candidates, func(d inventory.ListedDevice) bool {
 		number, found := strings.CutPrefix(d.Device, parent.ParentDevice())
 		_, err := strconv.ParseUint(strings.TrimPrefix(number, "-"), 10, 32)
-		return found && (number == "" || number[0] == '-' && err == nil)
+		return found && (number == "" || (number[0] == '-' && err == nil))
 	})
 }
 

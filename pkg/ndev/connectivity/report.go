@@ -30,7 +30,11 @@ const (
 )
 
 // pass records a success, unless the check has failed for another address.
-func (o *Outcome) pass() { *o = cmp.Or(*o, Passed) }
+func (o *Outcome) pass() {
+	if *o == "" {
+		*o = Passed
+	}
+}
 
 // Cause classifies a finding.
 type Cause string

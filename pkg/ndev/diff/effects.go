@@ -76,9 +76,11 @@ func changedFields(before, after *v2alpha1.CiliumNetworkDriverNetworkSpec) []str
 	// Both specs come from JSON, so they convert.
 	had, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(before)
 	has, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(after)
-	fields := slices.AppendSeq(slices.Collect(maps.Keys(had)), maps.Keys(has))
-	slices.Sort(fields)
-	return slices.DeleteFunc(slices.Compact(fields), func(f string) bool { return reflect.DeepEqual(had[f], has[f]) })
+	all := map[string]any{}
+	maps.Copy(all, had)
+	maps.Copy(all, has)
+	fields := slices.Sorted(maps.Keys(all))
+	return slices.DeleteFunc(fields, func(f string) bool { return reflect.DeepEqual(had[f], has[f]) })
 }
 
 // addDoubts names the new settings about which only the attach of a pod can decide.
@@ -202,7 +204,7 @@ func (n *Network) comparePods(before, after []networkreport.Pod) {
 		for _, d := range pod.Differences {
 			// Such a doubt concerns every new pod, so it is an effect on the network or on the node.
 			isAboutNewPods := d.Recreated == outdated.AfterDrain ||
-				d.Recreated == outdated.MayFail && !d.FailsAfterReboot
+				(d.Recreated == outdated.MayFail && !d.FailsAfterReboot)
 			if known[difference{name, pod.Interface, d}] || isAboutNewPods {
 				continue
 			}

@@ -72,9 +72,13 @@ func readFacts(ctx context.Context, cluster *provision.Cluster, read *reader.Rea
 		return all, nil
 	}
 
-	changed := slices.DeleteFunc(slices.Clone(reviews), func(r provision.Review) bool { return !r.Changes() })
+	var changed []provision.Review
 	var present, next []*network
-	for _, r := range changed {
+	for _, r := range reviews {
+		if !r.Changes() {
+			continue
+		}
+		changed = append(changed, r)
 		next = append(next, r.After)
 		if r.Before != nil {
 			present = append(present, r.Before)

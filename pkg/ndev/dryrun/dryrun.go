@@ -6,7 +6,6 @@
 package dryrun
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -207,7 +206,11 @@ func (c *Cluster) network(name string) *v2alpha1.CiliumNetworkDriverNetwork {
 func (c *Cluster) Get(_ context.Context, key client.ObjectKey, into client.Object, _ ...client.GetOption) error {
 	switch into := into.(type) {
 	case *resourceapi.ResourceClaimTemplate:
-		return assign(into, cmp.Or(c.templates[key], c.templates[client.ObjectKey{Name: key.Name}]), key)
+		template := c.templates[key]
+		if template == nil { // A template without a namespace counts for all of them.
+			template = c.templates[client.ObjectKey{Name: key.Name}]
+		}
+		return assign(into, template, key)
 	case *resourceapi.DeviceClass:
 		return assign(into, c.classes[key.Name], key)
 	case *v2alpha1.CiliumNetworkDriverNetwork:

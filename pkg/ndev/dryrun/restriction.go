@@ -46,11 +46,12 @@ func (c *Cluster) restrictedPool(class string) string {
 // CheckRestriction returns the agent's error if the template's pool does not allow the template's parameters.
 func (c *Cluster) CheckRestriction(template *resourceapi.ResourceClaimTemplate) error {
 	claim := template.Spec.Spec.Devices
-	var errs []error
 	for _, request := range claim.Requests { // A bond has none until a pod has chosen its members.
-		errs = append(errs, c.checkRequest(request.Exactly.DeviceClassName, claim.Config[0].Opaque))
+		if err := c.checkRequest(request.Exactly.DeviceClassName, claim.Config[0].Opaque); err != nil {
+			return err
+		}
 	}
-	return cmp.Or(errs...)
+	return nil
 }
 
 func (c *Cluster) checkRequest(class string, opaque *resourceapi.OpaqueDeviceConfiguration) error {
@@ -69,9 +70,13 @@ func (c *Cluster) checkRequest(class string, opaque *resourceapi.OpaqueDeviceCon
 	}
 	ctx := context.Background()
 	hasParent := devicekind.OfPlugin(config.CNISettings().Plugin).HasParent
-	return cmp.Or(admission.CheckPermission(ctx, c.pools, c, opaque.Driver, pool, asked),
-		admission.CheckGrant(ctx, c.pools, c, opaque.Driver, pool, asked, hasParent),
-		admission.CheckChosen(c.pools, pool, config, config, joined))
+	if err := admission.CheckPermission(ctx, c.pools, c, opaque.Driver, pool, asked); err != nil {
+		return err
+	}
+	if err := admission.CheckGrant(ctx, c.pools, c, opaque.Driver, pool, asked, hasParent); err != nil {
+		return err
+	}
+	return admission.CheckChosen(c.pools, pool, config, config, joined)
 }
 
 // GetClass implements [admission.Classes].

@@ -99,7 +99,9 @@ func newSelection(pools []string, classes []*resourceapi.DeviceClass, drivers []
 			}
 			p := &offeredPool{config: pool}
 			for _, selector := range s.selectors {
-				p.trouble = cmp.Or(p.trouble, selector.NamedNICTrouble(h.config))
+				if p.trouble.IsEmpty() {
+					p.trouble = selector.NamedNICTrouble(h.config)
+				}
 			}
 			o.pools = append(o.pools, p)
 		}
@@ -195,8 +197,8 @@ func (s *selection) narrow() {
 		for _, p := range o.pools {
 			name := p.config.PoolName
 			verdict := o.verdicts.Pools[name]
-			if needsRDMA {
-				verdict = cmp.Or(verdict, o.verdicts.WithoutRDMA[name])
+			if needsRDMA && verdict == (serving.Verdict{}) {
+				verdict = o.verdicts.WithoutRDMA[name]
 			}
 			p.lacksDevices = len(p.nics) == 0 && (verdict.State == serving.Serves || verdict.Cause == serving.Unhealthy)
 			if p.lacksDevices {
@@ -229,13 +231,22 @@ func (s *selection) withUsableRails(spec *v2alpha1.CiliumNetworkDriverNetworkSpe
 		return spec
 	}
 	usable := *spec
-	usable.Rails = slices.DeleteFunc(slices.Clone(spec.Rails), func(rail v2alpha1.NetworkRail) bool {
-		isOfRail := func(p poolConfig) bool { return p.PoolName == rail.Pool && p.Filter != nil }
-		if slices.ContainsFunc(wishes.Pools(h.config), isOfRail) {
-			_, isSelected := s.offers[h.config.Name].verdicts.Pools[rail.Pool]
-			return !isSelected
+	usable.Rails = []v2alpha1.NetworkRail{}
+	for _, rail := range spec.Rails {
+		if s.isUsableRail(rail, h) {
+			usable.Rails = append(usable.Rails, rail)
 		}
-		return !s.mayUse(poolConfig{PoolName: rail.Pool})
-	})
+	}
 	return &usable
+}
+
+// isUsableRail reports whether the classes can select the rail's pool on a node.
+func (s *selection) isUsableRail(rail v2alpha1.NetworkRail, h host) bool {
+	for _, pool := range wishes.Pools(h.config) {
+		if pool.PoolName == rail.Pool && pool.Filter != nil {
+			_, isSelected := s.offers[h.config.Name].verdicts.Pools[rail.Pool]
+			return isSelected
+		}
+	}
+	return s.mayUse(poolConfig{PoolName: rail.Pool})
 }

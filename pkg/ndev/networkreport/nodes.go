@@ -16,6 +16,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 )
 
+// This file decides on which nodes a network's pods can start. A network gets its devices in one of two ways:
+//
+//   - The network lan names the NIC eth1 in spec.device. The operator writes that request, which is called a wish, into
+//     the NodeConfigs of node-1 and node-2. judgeByWish takes the verdict on that wish from each.
+//   - The network storage lists the pool fast, which an administrator has written into a config. judgeByPools takes
+//     the verdict on that pool from each node that has it.
+//
+// If node-2 has no eth1, lan counts one of two nodes as ready, and lists node-2 with that trouble. If node-3 lacks the
+// wish, it is not configured for lan and does not count at all.
+
 type (
 	network    = v2alpha1.CiliumNetworkDriverNetwork
 	nodeConfig = v2alpha1.CiliumNetworkDriverNodeConfig
@@ -57,7 +67,9 @@ func (s *survey) judgeNetworks(ctx context.Context) {
 	for _, e := range s.networks {
 		s.judgeNodes(e, hosts)
 		if e.NodeCount.All == 0 && e.spec.DeviceClass != nil && !e.blocked {
-			e.Trouble = cmp.Or(supply.UnmetField(e.object, configs...), e.Trouble)
+			if unmet := supply.UnmetField(e.object, configs...); !unmet.IsEmpty() {
+				e.Trouble = unmet
+			}
 		}
 	}
 }
@@ -83,13 +95,17 @@ func (s *survey) judgeNodes(e *entry, hosts []host) {
 		if !isConfigured {
 			continue
 		}
-		e.driver = cmp.Or(e.driver, h.config.Status.DriverName)
+		if e.driver == "" {
+			e.driver = h.config.Status.DriverName
+		}
 		if needsLabels {
 			if set := s.cluster.OfNode(node.Name); set != nil && !serving.HasSubnet(&e.spec, set) {
 				node.Trouble = supply.Advise(h.config, serving.NoSubnet())
 			}
 		}
-		node.Trouble = cmp.Or(s.outage, node.Trouble)
+		if !s.outage.IsEmpty() {
+			node.Trouble = s.outage
+		}
 		works := node.Trouble.Cause == ""
 		node.IsFull = node.IsFull && works
 		e.NodeCount.All++
@@ -144,7 +160,10 @@ func (e *entry) judgeByPools(h host, isDetailed bool) (_ Node, isConfigured bool
 	node := Node{Name: h.config.Name, Trouble: supply.AdviseFor(e.object, h.config, verdict), Warning: verdict.Warning}
 	for _, p := range o.pools {
 		if p.config.PoolName == decisive && p.lacksDevices {
-			node.Trouble = cmp.Or(p.trouble, supply.NoSlices())
+			node.Trouble = p.trouble
+			if node.Trouble.IsEmpty() {
+				node.Trouble = supply.NoSlices()
+			}
 		}
 		insert(&e.Managers, p.managers...)
 		insert(&e.NICs, p.names...)
@@ -157,18 +176,28 @@ func (e *entry) judgeByPools(h host, isDetailed bool) (_ Node, isConfigured bool
 
 // addDetails adds what a description shows about the pools that have a working device.
 func (e *entry) addDetails(node *Node, config *nodeConfig, pools []*offeredPool) {
-	var full []bool
+	var working, full int
 	for _, p := range pools {
 		for _, manager := range p.managers {
 			e.refusesNetRaw = e.refusesNetRaw || poolfilter.Port{Manager: manager}.RefusesNetRaw(&p.config)
 		}
-		if nic := e.workingNIC(p); nic != "" {
-			node.NIC = cmp.Or(node.NIC, nic)
-			node.Pending = cmp.Or(node.Pending, pendingChange(config, p.config))
-			full = append(full, supply.IsFull(serving.PoolStatus(config, p.config.PoolName)))
+		nic := e.workingNIC(p)
+		if nic == "" {
+			continue
+		}
+		if node.NIC == "" {
+			node.NIC = nic
+		}
+		if node.Pending == "" {
+			node.Pending = pendingChange(config, p.config)
+		}
+		working++
+		if supply.IsFull(serving.PoolStatus(config, p.config.PoolName)) {
+			full++
 		}
 	}
-	node.IsFull = !slices.Contains(full, false) || len(e.spec.Rails) > 0 && slices.Contains(full, true)
+	hasFullRail := len(e.spec.Rails) > 0 && full > 0 // A pod needs a device of each rail.
+	node.IsFull = full == working || hasFullRail
 }
 
 // workingNIC returns a NIC of the pool that suits the network, or "".

@@ -15,7 +15,9 @@ import (
 
 // judgeWithDevices judges nodes on which each pool has a working device.
 func judgeWithDevices(n *network, class *resourceapi.DeviceClass, configs ...*nodeConfig) *entry {
-	s := &survey{only: "n", networks: map[string]*entry{}, drivers: []string{v2alpha1.DefaultDriverName}}
+	s := &survey{
+		mode: describeOne, only: "n", networks: map[string]*entry{}, drivers: []string{v2alpha1.DefaultDriverName},
+	}
 	e := s.add("n")
 	hosts := hostsOf(configs)
 	e.fill(n)

@@ -26,7 +26,8 @@ func (s *survey) differences(claim *resourceapi.ResourceClaim, key inventory.Key
 	n := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: e.Name}, Spec: e.spec}
 	found := outdated.Differences(device, n, s.cluster)
 	// Only a preview must decide, which is worth a request for each pod.
-	if s.assumed == nil || !slices.ContainsFunc(found, func(d outdated.Difference) bool { return d.DependsOnPod }) {
+	dependsOnPod := slices.ContainsFunc(found, func(d outdated.Difference) bool { return d.DependsOnPod })
+	if s.mode != previewAssumed || !dependsOnPod {
 		return found
 	}
 	device.Pod = s.cluster.Pod(claim.Namespace + "/" + pod)

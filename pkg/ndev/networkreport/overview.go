@@ -37,7 +37,7 @@ func (o *Overview) Unread() []string { return o.survey.unread }
 func ReadOverview(ctx context.Context, read *reader.Reader, scope Scope, isAgentMissing func(node string) bool,
 ) (*Overview, error) {
 	var claims []*resourceapi.ResourceClaim
-	s := &survey{Scope: scope, read: read, onClaim: func(claim *resourceapi.ResourceClaim) {
+	s := &survey{Scope: scope, read: read, mode: listAll, onClaim: func(claim *resourceapi.ResourceClaim) {
 		claim.ManagedFields = nil
 		claims = append(claims, claim)
 	}}

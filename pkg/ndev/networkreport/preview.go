@@ -28,13 +28,17 @@ func ReadPreview(ctx context.Context, read *reader.Reader, driver string, networ
 	foresee func(*nodeConfig) *nodeConfig,
 ) (*Preview, error) {
 	s := &survey{
-		Scope: Scope{AllNamespaces: true, Driver: driver}, read: read, assumed: map[string]*network{}, foresee: foresee,
+		Scope: Scope{AllNamespaces: true, Driver: driver}, read: read,
+		mode: previewAssumed, assumed: map[string]*network{}, foresee: foresee,
 	}
 	for _, n := range networks {
 		s.assumed[n.Name] = n
 	}
-	if err := s.run(ctx); err != nil || s.hidden != nil {
-		return nil, cmp.Or(err, s.hidden)
+	if err := s.run(ctx); err != nil {
+		return nil, err
+	}
+	if s.hidden != nil {
+		return nil, s.hidden
 	}
 	p := &Preview{Networks: map[string]*Description{}, Unread: s.unread}
 	for _, d := range s.descriptions() {

@@ -38,7 +38,14 @@ func (p page) row(cells ...string) {
 	fmt.Fprintln(p.table, strings.Join(cells, "\t"))
 }
 
-func (p page) flush() error { return cmp.Or(p.table.Flush(), p.out.Flush()) }
+func (p page) flush() error {
+	tableErr := p.table.Flush()
+	outErr := p.out.Flush() // The rows that the table did write must appear even after a failure.
+	if tableErr != nil {
+		return tableErr
+	}
+	return outErr
+}
 
 // cell joins values without spaces, so that scripts can split a row.
 func (p page) cell(values []string) string {
@@ -170,7 +177,10 @@ func (p page) nodes(nodes []Node) {
 		if group.IsFull {
 			state += ", but has no free device"
 		}
-		p.row("  " + members + ": " + cmp.Or(group.Trouble.Cause, state))
+		if group.Trouble.Cause != "" {
+			state = group.Trouble.Cause
+		}
+		p.row("  " + members + ": " + state)
 		if group.Pending != "" {
 			p.row("    Not applied: " + group.Pending)
 		}

@@ -31,6 +31,17 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
+// A survey joins networks, NodeConfigs and claims into one entry for each network. For example, "kubectl ndev describe
+// lan" runs a survey in the mode describeOne:
+//
+//  1. readNetworks keeps the network lan, and fill copies its VLAN 10 and its subnet 10.0.0.0/24 into the entry.
+//  2. readConfigs and judgeNetworks find that node-1 and node-2 are configured for lan, and that the agent of node-2
+//     is down. The entry counts one of two nodes as ready.
+//  3. readPods finds a claim whose device the agent has prepared for lan, and adds the claim's pod with 10.0.0.5.
+//
+// A tenant may not list networks. The survey then skips step 2, and learns the name lan from the claim templates and
+// the claims of the tenant's namespace.
+
 // Scope selects the pods.
 type Scope struct {
 	// Namespace is the caller's namespace. A caller who may not read all namespaces gets the pods of this one.
@@ -43,17 +54,30 @@ type Scope struct {
 // ownPods is what every caller must be able to read.
 const ownPods = "the pods"
 
+// mode says which networks a survey reports, and in how much detail.
+type mode int
+
+const (
+	// listAll summarizes every network of the cluster.
+	listAll mode = iota
+	// describeOne reports the network [survey.only] in detail.
+	describeOne
+	// previewAssumed reports the networks [survey.assumed] in detail, as if the cluster had them.
+	previewAssumed
+)
+
 // survey reads each kind of object once, whatever the number of networks is.
 type survey struct {
 	Scope
 	read *reader.Reader
-	// only is the name of the one network to report, or empty.
+	mode mode
+	// only is the name of the network to report in the mode describeOne.
 	only string
-	// assumed has the networks to report in place of those of the cluster, or is nil.
+	// assumed has the networks to report in the mode previewAssumed, in place of those of the cluster.
 	assumed map[string]*network
-	// foresee, if not nil, replaces each NodeConfig.
+	// foresee, if not nil, replaces each NodeConfig in the mode previewAssumed.
 	foresee func(*nodeConfig) *nodeConfig
-	// onClaim may be nil.
+	// onClaim, if not nil, gets each claim that the survey reads.
 	onClaim  func(*resourceapi.ResourceClaim)
 	networks map[string]*entry
 	// hidden is set if the caller may not list networks. The survey then finds their names in claims and
@@ -73,7 +97,7 @@ type survey struct {
 type entry struct {
 	Description
 	spec v2alpha1.CiliumNetworkDriverNetworkSpec
-	// wish is nil unless the network names its device.
+	// wish is the request for devices that the network makes of its nodes. It is nil unless spec.device is set.
 	wish *v2alpha1.Wish
 	// object is nil if the caller may not read it.
 	object *network
@@ -93,7 +117,7 @@ type entry struct {
 
 // ReadList returns all networks.
 func ReadList(ctx context.Context, read *reader.Reader, scope Scope) (*List, error) {
-	s := &survey{Scope: scope, read: read}
+	s := &survey{Scope: scope, read: read, mode: listAll}
 	if err := s.run(ctx); err != nil {
 		return nil, err
 	}
@@ -106,7 +130,7 @@ func ReadList(ctx context.Context, read *reader.Reader, scope Scope) (*List, err
 
 // Describe returns one network.
 func Describe(ctx context.Context, read *reader.Reader, name string, scope Scope) (*Description, error) {
-	s := &survey{Scope: scope, read: read, only: name}
+	s := &survey{Scope: scope, read: read, mode: describeOne, only: name}
 	if err := s.run(ctx); err != nil {
 		return nil, err
 	}
@@ -116,7 +140,9 @@ func Describe(ctx context.Context, read *reader.Reader, name string, scope Scope
 	})
 	e.Usage = s.usage(ctx, e)
 	e.Unread = s.unread
-	e.Trouble = cmp.Or(s.outage, e.Trouble)
+	if !s.outage.IsEmpty() {
+		e.Trouble = s.outage
+	}
 	return &e.Description, nil
 }
 
@@ -133,7 +159,7 @@ func (s *survey) descriptions() (all []*Description) {
 }
 
 // isDetailed reports whether the result has each node, and each pod's differences.
-func (s *survey) isDetailed() bool { return s.only != "" || s.assumed != nil }
+func (s *survey) isDetailed() bool { return s.mode != listAll }
 
 // run reads everything. It fails for a tenant whose namespace shows no network, because there may be some.
 func (s *survey) run(ctx context.Context) error {
@@ -164,7 +190,9 @@ func (s *survey) readNetworks(ctx context.Context) error {
 	if crds, _ := crdschema.Read(ctx, s.read.Kube.Discovery().RESTClient()); crds.Cause != "" {
 		s.outage = advice.Advice{Cause: "no agent prepares a device, because " + crds.Cause, Fix: crdschema.Repair}
 	}
-	s.outage = cmp.Or(s.read.Removal(ctx), s.outage)
+	if removal := s.read.Removal(ctx); !removal.IsEmpty() {
+		s.outage = removal
+	}
 	for name, n := range s.assumed {
 		s.add(name).fill(n)
 	}
@@ -184,7 +212,7 @@ func (s *survey) readNetworks(ctx context.Context) error {
 		s.addNetworksOfTemplates(ctx)
 	case s.hidden != nil:
 		return s.hidden
-	case s.only != "" && len(s.networks) == 0:
+	case s.mode == describeOne && len(s.networks) == 0:
 		return fmt.Errorf("there is no network %q; the networks are: %s%s", s.only,
 			cmp.Or(advice.Similar(s.only, others), "none"), s.podsOfDeleted(ctx))
 	}
@@ -215,11 +243,19 @@ func (s *survey) readLabelsOnce(ctx context.Context) {
 	}
 }
 
+// wants reports whether the result includes a network.
 func (s *survey) wants(network string) bool {
-	if s.assumed != nil {
-		return s.assumed[network] != nil
+	if network == "" {
+		return false
 	}
-	return network != "" && (s.only == "" || s.only == network)
+	switch s.mode {
+	case describeOne:
+		return network == s.only
+	case previewAssumed:
+		return s.assumed[network] != nil
+	default:
+		return true
+	}
 }
 
 func (s *survey) add(name string) *entry {
@@ -247,6 +283,7 @@ func insert[T cmp.Ordered](set *[]T, values ...T) {
 	}
 }
 
+// fill copies into the entry what the network's own object shows.
 func (e *entry) fill(n *v2alpha1.CiliumNetworkDriverNetwork) {
 	e.spec = n.Spec
 	e.DHCP = n.Spec.DHCP != nil
@@ -270,33 +307,50 @@ func (e *entry) fill(n *v2alpha1.CiliumNetworkDriverNetwork) {
 	if retain := n.Spec.KeepFor(); retain > 0 {
 		e.Retain = retain.String()
 	}
-	e.Trouble, _ = supply.ClassTrouble(n)
-	switch c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionLoadBalancerConflict); {
-	case c == nil:
-	case c.Status == metav1.ConditionTrue:
-		e.Trouble = cmp.Or(e.Trouble, advice.Split(c.Message, ""))
-	case c.Status == metav1.ConditionUnknown && len(e.addresses()) > 0: // Other networks give their pods no address.
-		e.Warning = advice.Split(c.Message, "")
-	}
-	switch c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionClusterOverlap); {
-	case c == nil:
-	case c.Status == metav1.ConditionTrue:
-		e.Trouble = cmp.Or(e.Trouble, advice.Split(c.Message, ""))
-	default:
-		e.Warning = cmp.Or(e.Warning, advice.Split(c.Message, ""))
-	}
 	if c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionNetworkSharedVLAN); c != nil {
 		e.SharedVLAN = c.Message
 	}
 	e.blocked = meta.IsStatusConditionFalse(n.Status.Conditions, v2alpha1.ConditionReady)
-	for _, kind := range []string{"PrefixesAssigned", v2alpha1.ConditionReady} {
-		if c := meta.FindStatusCondition(n.Status.Conditions, kind); c != nil && c.Status == metav1.ConditionFalse {
-			e.Trouble = advice.Split(c.Message, "correct the network"+supply.EditNetwork(n))
-			if managedby.Of(n) == managedby.NAD { // The message can repeat what a tenant has written.
-				e.Trouble = advice.Quote(c.Message, "correct the network's NetworkAttachmentDefinition")
-			}
+	e.Trouble = worstTrouble(n)
+	e.Warning = firstWarning(n, len(e.addresses()) > 0)
+}
+
+// worstTrouble returns the one trouble that a report shows for a network. It tries the most severe first.
+func worstTrouble(n *network) advice.Advice {
+	for _, kind := range []string{v2alpha1.ConditionReady, "PrefixesAssigned"} {
+		c := meta.FindStatusCondition(n.Status.Conditions, kind)
+		if c == nil || c.Status != metav1.ConditionFalse {
+			continue
+		}
+		if managedby.Of(n) == managedby.NAD { // The message can repeat what a tenant has written.
+			return advice.Quote(c.Message, "correct the network's NetworkAttachmentDefinition")
+		}
+		return advice.Split(c.Message, "correct the network"+supply.EditNetwork(n))
+	}
+	if trouble, _ := supply.ClassTrouble(n); !trouble.IsEmpty() {
+		return trouble
+	}
+	for _, kind := range []string{v2alpha1.ConditionLoadBalancerConflict, v2alpha1.ConditionClusterOverlap} {
+		c := meta.FindStatusCondition(n.Status.Conditions, kind)
+		if c != nil && c.Status == metav1.ConditionTrue && c.Message != "" {
+			return advice.Split(c.Message, "")
 		}
 	}
+	return advice.Advice{}
+}
+
+// firstWarning returns the message of a condition about addresses that is not severe enough for [worstTrouble]. A
+// network that gives its pods no addresses cannot conflict with a load balancer.
+func firstWarning(n *network, hasAddresses bool) advice.Advice {
+	conflict := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionLoadBalancerConflict)
+	if hasAddresses && conflict != nil && conflict.Status == metav1.ConditionUnknown && conflict.Message != "" {
+		return advice.Split(conflict.Message, "")
+	}
+	overlap := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionClusterOverlap)
+	if overlap != nil && overlap.Status != metav1.ConditionTrue {
+		return advice.Split(overlap.Message, "")
+	}
+	return advice.Advice{}
 }
 
 func appendRanges(texts []string, ranges []v2alpha1.AddressRange) []string {
@@ -371,8 +425,12 @@ func (s *survey) addClaim(claim *resourceapi.ResourceClaim) {
 func (s *survey) requestedNetwork(claim *resourceapi.ResourceClaim, request string) (name string) {
 	parent, _, _ := strings.Cut(request, "/")
 	for _, c := range claim.Status.Allocation.Devices.Config {
-		if len(c.Requests) == 0 || slices.Contains(c.Requests, request) || slices.Contains(c.Requests, parent) {
-			name = cmp.Or(supply.NetworkIn(c.Opaque, s.drivers), name)
+		applies := len(c.Requests) == 0 || slices.Contains(c.Requests, request) || slices.Contains(c.Requests, parent)
+		if !applies {
+			continue
+		}
+		if named := supply.NetworkIn(c.Opaque, s.drivers); named != "" {
+			name = named
 		}
 	}
 	return name

@@ -89,8 +89,8 @@ func (s *survey) newTemplate(e *entry) string {
 		case e.Name:
 			return fmt.Sprintf(template, e.Name, class.Name)
 		case "":
-			if e.hasPoolFor(supply.NewSelector(s.drivers, class)) {
-				general = cmp.Or(general, class.Name)
+			if general == "" && e.hasPoolFor(supply.NewSelector(s.drivers, class)) {
+				general = class.Name
 			}
 		}
 	}
@@ -145,7 +145,9 @@ func (e *entry) summarize(t *resourceapi.ResourceClaimTemplate) {
 
 func (s *survey) namedIn(t *resourceapi.ResourceClaimTemplate) (network string) {
 	for _, config := range t.Spec.Spec.Devices.Config {
-		network = cmp.Or(supply.NetworkIn(config.Opaque, s.drivers), network)
+		if named := supply.NetworkIn(config.Opaque, s.drivers); named != "" {
+			network = named
+		}
 	}
 	return network
 }

@@ -151,7 +151,14 @@ func flowOfFrame(frame traffic.Frame) Flow {
 			f.Protocol = etherTypeName(l.Type)
 		case *layers.ARP:
 			between(l.SourceProtAddress, l.DstProtAddress)
-			f.Details = map[uint16]string{layers.ARPRequest: "request", layers.ARPReply: "reply"}[l.Operation]
+			switch l.Operation {
+			case layers.ARPRequest:
+				f.Details = "request"
+			case layers.ARPReply:
+				f.Details = "reply"
+			default:
+				f.Details = ""
+			}
 		case *layers.IPv4:
 			between(l.SrcIP, l.DstIP)
 			f.Protocol = protocolName(l.Protocol)
@@ -177,10 +184,15 @@ func flowOfFrame(frame traffic.Frame) Flow {
 
 func flagsOf(tcp *layers.TCP) string {
 	var flags []string
-	for n, isSet := range []bool{tcp.SYN, tcp.ACK, tcp.FIN, tcp.RST, tcp.PSH} {
+	add := func(name string, isSet bool) {
 		if isSet {
-			flags = append(flags, [...]string{"SYN", "ACK", "FIN", "RST", "PSH"}[n])
+			flags = append(flags, name)
 		}
 	}
+	add("SYN", tcp.SYN)
+	add("ACK", tcp.ACK)
+	add("FIN", tcp.FIN)
+	add("RST", tcp.RST)
+	add("PSH", tcp.PSH)
 	return "Flags: " + strings.Join(flags, ", ")
 }

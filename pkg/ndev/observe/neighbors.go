@@ -59,7 +59,7 @@ func neighborIn(frame traffic.Frame) (neighbor netip.Addr) {
 // unanswered follows the pod's requests for neighbors. It returns a flow for one that stays silent, once in
 // flowTimeout.
 func (o *Observer) unanswered(f Flow, at traffic.Interface, frame traffic.Frame) (_ Flow, found bool) {
-	if frame.Dropped != 0 || f.Protocol != "ARP" && f.Protocol != "ICMPv6" {
+	if frame.Dropped != 0 || (f.Protocol != "ARP" && f.Protocol != "ICMPv6") {
 		return f, false
 	}
 	neighbor := neighborIn(frame)

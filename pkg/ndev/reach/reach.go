@@ -6,7 +6,6 @@
 package reach
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +20,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 )
+
+// This file decides, for example, whether the pod web may connect to port 5432 of the pod db. Both are on the network
+// lan, with 10.0.0.5 and 10.0.0.6. That pair of addresses is one path, and each of its two ends decides alone:
+//
+//   - No policy isolates web for egress, so its side is allowed.
+//   - Two policies isolate db for ingress. One has a rule for web and port 5432, and the other has none. One matching
+//     rule is enough, so this side is allowed too.
+//
+// If the rule selected namespaces by labels that the caller may not read, db's side would be unknown. A path is denied
+// if either side is denied, and otherwise unknown if either side is unknown.
 
 // Verdict is the answer for one end or for both.
 type Verdict string
@@ -112,10 +121,11 @@ func (n names) path(a, b endpoint, to service) Path {
 	if b.Network != a.Network {
 		p.ToNetwork = b.Network
 	}
-	for _, v := range []Verdict{Unknown, Denied} {
-		if p.Egress.Verdict == v || p.Ingress.Verdict == v {
-			p.Verdict = v
-		}
+	switch {
+	case p.Egress.Verdict == Denied || p.Ingress.Verdict == Denied:
+		p.Verdict = Denied
+	case p.Egress.Verdict == Unknown || p.Ingress.Verdict == Unknown:
+		p.Verdict = Unknown
 	}
 	return p
 }
@@ -191,13 +201,24 @@ func (n names) decide(d netpolicy.Direction, self, peer endpoint, to service) Si
 		side.Reason += ", as far as the pods' claims show which network a policy names"
 	}
 	side.Note = self.PolicyProblem.Message
-	// The agent's rules then differ from what the policies ask for.
-	if reason := self.PolicyProblem.Reason; reason == netpolicy.ReasonRulesOutdated ||
-		reason == netpolicy.ReasonBridgeNotFiltered && side.Verdict == Denied ||
-		reason == netpolicy.ReasonPolicyRefused && side.Verdict == Allowed && len(side.Policies) > 0 {
+	if agentMayDiffer(self.PolicyProblem.Reason, side) {
 		side.Verdict = Unknown
 	}
 	return side
+}
+
+// agentMayDiffer reports whether, with this problem, the agent's rules may decide otherwise than the policies do.
+func agentMayDiffer(reason string, byPolicies Side) bool {
+	switch reason {
+	case netpolicy.ReasonRulesOutdated:
+		return true
+	case netpolicy.ReasonBridgeNotFiltered:
+		return byPolicies.Verdict == Denied
+	case netpolicy.ReasonPolicyRefused:
+		return byPolicies.Verdict == Allowed && len(byPolicies.Policies) > 0
+	default:
+		return false
+	}
 }
 
 // byPolicies runs the code of the operator and the agent on each policy alone.
@@ -237,19 +258,25 @@ func (n names) byPolicies(d netpolicy.Direction, self, peer endpoint, to service
 		}
 		deciding[verdict] = append(deciding[verdict], policy.Namespace+"/"+policy.Name)
 	}
-	hidden := "you may not read the labels of namespace " + peer.namespace
-	if peer.claimsHidden || mayBeClosed && !peer.labelsHidden {
-		hidden = "a selector may match the other end"
-	}
-	for _, side := range []Side{
-		{Verdict: Allowed, Reason: "a rule matches", Rule: search.allowing},
-		{Verdict: Unknown, Reason: hidden},
-		{Verdict: Denied, Reason: "the pod is isolated and no rule matches", NearestMiss: cmp.Or(search.forPeer, search.forPort)},
-	} {
-		side.Policies = deciding[side.Verdict]
-		if len(side.Policies) > 0 {
-			return side
+	switch {
+	case len(deciding[Allowed]) > 0:
+		return Side{Verdict: Allowed, Policies: deciding[Allowed], Reason: "a rule matches", Rule: search.allowing}
+	case len(deciding[Unknown]) > 0:
+		reason := "you may not read the labels of namespace " + peer.namespace
+		if peer.claimsHidden || (mayBeClosed && !peer.labelsHidden) {
+			reason = "a selector may match the other end"
 		}
+		return Side{Verdict: Unknown, Policies: deciding[Unknown], Reason: reason}
+	case len(deciding[Denied]) > 0:
+		nearestMiss := search.forPeer
+		if nearestMiss == "" {
+			nearestMiss = search.forPort
+		}
+		return Side{
+			Verdict: Denied, Policies: deciding[Denied], Reason: "the pod is isolated and no rule matches",
+			NearestMiss: nearestMiss,
+		}
+	default:
+		return Side{Verdict: Allowed, Reason: "no policy isolates the pod"}
 	}
-	return Side{Verdict: Allowed, Reason: "no policy isolates the pod"}
 }

@@ -108,7 +108,7 @@ func (c Cluster) resolve(ctx context.Context, addr netip.Addr, namespace string)
 		switch e, uid, err := c.readPod(ctx, h.namespace, h.name); {
 		case apierrors.IsForbidden(err):
 			hidden = true
-		case apierrors.IsNotFound(err) || err == nil && uid != h.device.Pod:
+		case apierrors.IsNotFound(err) || (err == nil && uid != h.device.Pod):
 		case err != nil:
 			return nil, fmt.Errorf("read pod %s/%s, which has address %s: %w", h.namespace, h.name, addr, err)
 		default:

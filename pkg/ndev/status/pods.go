@@ -4,7 +4,6 @@
 package status
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -92,16 +91,20 @@ func (f *problems) checkWaiting(waiting []diagnosis.Screening, now time.Time, di
 		}
 		return severity
 	}
-	left := map[bool]int{true: maxScheduled, false: maxUnscheduled}
+	scheduledLeft := maxScheduled
+	unscheduledLeft := maxUnscheduled
 	worst := Pending
 	var undiagnosed [][]diagnosis.Screening
 	for _, group := range groupReplicas(waiting, now) {
-		isScheduled := group[0].Pod.Spec.NodeName != ""
-		if left[isScheduled] == 0 {
+		left := &unscheduledLeft
+		if group[0].Pod.Spec.NodeName != "" {
+			left = &scheduledLeft
+		}
+		if *left == 0 {
 			undiagnosed = append(undiagnosed, group)
 			continue
 		}
-		left[isScheduled]--
+		*left--
 		finding, found := f.firstFinding(group[0].Pod, diagnose)
 		if !found {
 			continue
@@ -149,7 +152,10 @@ func (f *problems) firstFinding(pod *corev1.Pod, diagnose diagnose) (_ diagnosis
 }
 
 func isInTransition(pod *corev1.Pod, now time.Time) bool {
-	since := cmp.Or(pod.DeletionTimestamp, &pod.CreationTimestamp)
+	since := pod.CreationTimestamp
+	if pod.DeletionTimestamp != nil {
+		since = *pod.DeletionTimestamp
+	}
 	return now.Sub(since.Time) < patience
 }
 

@@ -91,9 +91,11 @@ func (f *problems) sorted() []*Problem {
 	all := append([]*Problem{}, f.all...)
 	for _, p := range all {
 		for _, names := range []*[]string{&p.Networks, &p.Nodes, &p.Pods} {
-			*names = slices.Compact(slices.Sorted(slices.Values(*names)))
+			sorted := slices.Sorted(slices.Values(*names))
+			*names = slices.Compact(sorted)
 		}
 	}
+	// Within a severity, the problems without pods come first, and then those with the most pods.
 	slices.SortStableFunc(all, func(a, b *Problem) int {
 		return cmp.Or(a.Severity.rank()-b.Severity.rank(), min(len(a.Pods), 1)-min(len(b.Pods), 1),
 			len(b.Pods)-len(a.Pods))

@@ -94,8 +94,8 @@ func (f *problems) checkAgents(configs nodeConfigs, pods []process) *Program {
 	}
 	for _, node := range slices.Sorted(maps.Keys(configs)) {
 		trouble, _ := supply.AgentTrouble(configs[node])
-		if isReady, hasPod := hasReadyPod[node]; hasPod && !isReady {
-			trouble = cmp.Or(trouble, notReady)
+		if isReady, hasPod := hasReadyPod[node]; hasPod && !isReady && trouble.IsEmpty() {
+			trouble = notReady
 		}
 		p.add(trouble.Cause == "")
 		if trouble.Cause != "" {
@@ -140,7 +140,7 @@ func (f *problems) checkOperator(pods, agents []process, configs nodeConfigs, ha
 	switch {
 	case p.All == 0 && hasNetworks:
 		f.add(Problem{Severity: Error, Advice: missing})
-	case p.All == 0 && slices.ContainsFunc(slices.Collect(maps.Values(configs)), isWritten):
+	case p.All == 0 && hasWrittenConfig(configs):
 		f.add(Problem{Severity: Warning, Advice: missing})
 	case p.All == 0:
 		f.add(Problem{Severity: Pending, Advice: missing})
@@ -156,4 +156,13 @@ func (f *problems) checkOperator(pods, agents []process, configs nodeConfigs, ha
 func isWritten(config *v2alpha1.CiliumNetworkDriverNodeConfig) bool {
 	return config.Labels[v2alpha1.LabelManagedBy] != v2alpha1.ManagedByOperator &&
 		config.Annotations[v2alpha1.AnnotationForNetworks] == ""
+}
+
+func hasWrittenConfig(configs nodeConfigs) bool {
+	for _, config := range configs {
+		if isWritten(config) {
+			return true
+		}
+	}
+	return false
 }

@@ -56,7 +56,12 @@ func (c *Count) add(isReady bool) {
 
 // Has reports whether a problem has one of the severities.
 func (s *Status) Has(severities ...Severity) bool {
-	return slices.ContainsFunc(s.Problems, func(p *Problem) bool { return slices.Contains(severities, p.Severity) })
+	for _, p := range s.Problems {
+		if slices.Contains(severities, p.Severity) {
+			return true
+		}
+	}
+	return false
 }
 
 // Read returns the status of the cluster, or of one namespace if the scope or the caller's permissions end there.
