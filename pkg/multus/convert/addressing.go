@@ -31,13 +31,16 @@ const (
 func (a *attachment) needsNetwork() bool {
 	s := a.spec
 	link := a.spec.Interface
-	return a.isRestricted || a.policyMode != "" || a.forMachines || s.Bandwidth != nil ||
-		a.ipam != "" && (a.ipam != ipamStatic || !a.choosesMAC()) ||
-		s.PolicyRouting != nil || s.VF != nil || s.VlanPriority != 0 || s.VlanProtocol != "" || s.PartitionKey != 0 ||
-		link != nil && (link.Promiscuous || link.AllMulticast || link.VRF != nil)
+	hasRules := a.isRestricted || a.policyMode != "" || s.Bandwidth != nil
+	hasAddressing := a.ipam != "" && (a.ipam != ipamStatic || !a.choosesMAC())
+	hasPortSettings := s.VF != nil || s.VlanPriority != 0 || s.VlanProtocol != "" || s.PartitionKey != 0
+	hasLinkSettings := link != nil && (link.Promiscuous || link.AllMulticast || link.VRF != nil)
+	return hasRules || hasAddressing || hasPortSettings || hasLinkSettings || a.forMachines || s.PolicyRouting != nil
 }
 
-func (a *attachment) choosesMAC() bool { return a.parameters.MAC != "" || a.offersMAC && !a.ignoresMAC }
+func (a *attachment) choosesMAC() bool {
+	return a.parameters.MAC != "" || (a.offersMAC && !a.ignoresMAC)
+}
 
 func (a *attachment) hasVRF() bool { return a.spec.Interface != nil && a.spec.Interface.VRF != nil }
 

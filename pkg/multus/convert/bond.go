@@ -20,8 +20,15 @@ const activeBackup, lacp = "ActiveBackup", "802.3ad"
 const maxBondLinks = resourceapi.DeviceRequestsMaxSize
 
 func (a *attachment) readBond(f *fields) {
-	mode := map[string]string{"active-backup": activeBackup, "balance-xor": "BalanceXOR", lacp: lacp}[f.text("mode")]
-	if mode == "" {
+	var mode string
+	switch f.text("mode") {
+	case "active-backup":
+		mode = activeBackup
+	case "balance-xor":
+		mode = "BalanceXOR"
+	case lacp:
+		mode = lacp
+	default:
 		f.fail("mode", "%.64q is not active-backup, balance-xor or 802.3ad", f.text("mode"))
 	}
 	if !f.flag("linksInContainer") {
@@ -77,11 +84,13 @@ func (c *converter) adoptMembers(bond *attachment, members []*attachment) {
 	}
 	for _, m := range members {
 		r := c.resources[c.findResource(m.resourceName)]
+		isVFOrNIC := m.plugin == pluginSRIOV || m.plugin == pluginHostDevice
+		bypassesKernel := r != nil && (r.rdma || r.driver != "")
 		switch {
 		case !reflect.DeepEqual(port(m.spec), port(first)):
 			bond.source.failf("its members %s and %s differ in their VLAN or VF settings; make them equal",
 				members[0].name.Name, m.name.Name)
-		case m.plugin != pluginSRIOV && m.plugin != pluginHostDevice || r != nil && (r.rdma || r.driver != ""):
+		case !isVFOrNIC || bypassesKernel:
 			bond.source.failf("its member %s must be a VF or a NIC, without isRdma or vfio-pci", m.name.Name)
 		case m.plugin == pluginSRIOV && bond.parameters.Bond.Mode == lacp:
 			bond.source.failf("802.3ad needs physical NICs, but its member %s is a VF; use balance-xor", m.name.Name)

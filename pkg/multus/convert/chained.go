@@ -87,7 +87,7 @@ func (a *attachment) readTuning(f *fields) {
 	}
 	a.cni.TxQueueLength = cmp.Or(f.optionalNumber("txQLen"), a.cni.TxQueueLength)
 	f.ignore("dataDir")
-	isTrusted := a.plugin != pluginSRIOV || a.spec.VF != nil && ptr.Deref(a.spec.VF.Trust, false)
+	isTrusted := a.plugin != pluginSRIOV || (a.spec.VF != nil && ptr.Deref(a.spec.VF.Trust, false))
 	if f.flag("promisc") && !isTrusted {
 		f.dropped("promisc", "a PF ignores it for an untrusted VF; set trust")
 	} else if f.flag("promisc") {
@@ -119,7 +119,7 @@ func (a *attachment) readSysctl(f *fields, key, own string) {
 	if strings.ReplaceAll(key, "/", ".") == "net.ipv4.ip_forward" { // Linux has two names for this switch.
 		match = interfaceSysctl.FindStringSubmatch("net.ipv4.conf.all.forwarding")
 	}
-	if match == nil || match[2] != own && slices.Contains([]string{defaultDirectory, "lo", "eth0"}, match[2]) {
+	if match == nil || (match[2] != own && slices.Contains([]string{defaultDirectory, "lo", "eth0"}, match[2])) {
 		f.dropped(key, "the driver sets only sysctls in the conf directory of IFNAME; "+
 			"set others in the pod's securityContext.sysctls, or in an init container if they name the interface")
 		return
@@ -147,6 +147,8 @@ func (a *attachment) readSysctl(f *fields, key, own string) {
 	if isIPv4 {
 		sysctls = &a.link().SysctlIPv4
 	}
-	*sysctls = cmp.Or(*sysctls, &v2alpha1.Sysctls{})
+	if *sysctls == nil {
+		*sysctls = &v2alpha1.Sysctls{}
+	}
 	(**sysctls)[name] = v2alpha1.SysctlValue(value)
 }

@@ -77,7 +77,7 @@ func (s *subnet) readAllocations(entries []*fields) {
 }
 
 func (s *subnet) hasGateway() bool {
-	return s.gateway.IsValid() || s.perNode != nil && s.perNode.GatewayOffset != nil
+	return s.gateway.IsValid() || (s.perNode != nil && s.perNode.GatewayOffset != nil)
 }
 
 // prefixSets returns the sets that list the nodes' prefixes. They must be applied before the network, or the operator

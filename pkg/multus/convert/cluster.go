@@ -94,8 +94,10 @@ func isInput(o *unstructured.Unstructured) bool {
 		return owner.Kind == "NicClusterPolicy" || owner.Kind == "NicNodePolicy"
 	}
 	_, isolates := isolationOf(manifest.Object{Content: o.Object})
-	return o.GetKind() != "ConfigMap" || isolates ||
-		len(devicePluginKeys(o.Object["data"])) > 0 && !slices.ContainsFunc(o.GetOwnerReferences(), isPolicy)
+	if o.GetKind() != "ConfigMap" || isolates {
+		return true
+	}
+	return len(devicePluginKeys(o.Object["data"])) > 0 && !slices.ContainsFunc(o.GetOwnerReferences(), isPolicy)
 }
 
 // IPPools returns the objects in which whereabouts records its addresses.
@@ -161,7 +163,7 @@ type distinctPods map[string]bool
 func (seen distinctPods) keep(o *unstructured.Unstructured) bool {
 	pods := findPods(o.Object)
 	_, isolates := isolationOf(manifest.Object{Content: o.Object})
-	if len(pods) == 0 || len(pods[0].pod.Annotations)+len(pods[0].limits) == 0 && !isolates {
+	if len(pods) == 0 || (len(pods[0].pod.Annotations)+len(pods[0].limits) == 0 && !isolates) {
 		return false
 	}
 	owner := o.GetUID()

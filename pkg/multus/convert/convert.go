@@ -161,9 +161,13 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 	for _, k := range kinds {
 		c.readKind(k, objects)
 	}
-	c.readOthers(slices.DeleteFunc(slices.Clone(objects), func(o manifest.Object) bool {
-		return slices.ContainsFunc(kinds, func(k kind) bool { return k.matches(o) })
-	}))
+	var others []manifest.Object
+	for _, o := range objects {
+		if !slices.ContainsFunc(kinds, func(k kind) bool { return k.matches(o) }) {
+			others = append(others, o)
+		}
+	}
+	c.readOthers(others)
 	if len(c.sources)+len(c.workloads) == 0 {
 		return Result{}, errors.New("the input has no objects of Multus, the SR-IOV Network Operator or its device " +
 			"plugin; check their apiVersion and kind")
@@ -252,10 +256,15 @@ func noteMetadata(root *fields) {
 	metadata, _ := root.values["metadata"].(map[string]any)
 	for _, section := range []string{"labels", "annotations"} {
 		values, _ := metadata[section].(map[string]any)
-		keys := slices.DeleteFunc(slices.Sorted(maps.Keys(values)), func(key string) bool {
-			return key == multus.ResourceNameAnnotation || key == corev1.LastAppliedConfigAnnotation ||
-				key == multus.PolicyAnnotation || key == multus.AddressOwnerAnnotation
-		})
+		var keys []string
+		for _, key := range slices.Sorted(maps.Keys(values)) {
+			switch key {
+			case multus.ResourceNameAnnotation, corev1.LastAppliedConfigAnnotation, multus.PolicyAnnotation,
+				multus.AddressOwnerAnnotation: // These need no remark.
+			default:
+				keys = append(keys, key)
+			}
+		}
 		if len(keys) > 0 {
 			root.source.remarkf("metadata.%s: not carried: %s", section, strings.Join(keys, ", "))
 		}
@@ -330,7 +339,7 @@ type names map[string]bool
 func (n names) take(text, identity string) string {
 	const maxLen = 48
 	name := strings.Trim(strings.Map(func(r rune) rune {
-		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' {
+		if ('a' <= r && r <= 'z') || ('0' <= r && r <= '9') {
 			return r
 		}
 		return '-'
@@ -346,4 +355,13 @@ func (n names) take(text, identity string) string {
 func shortHash(text string) string {
 	hash := sha256.Sum256([]byte(text))
 	return fmt.Sprintf("%x", hash[:4])
+}
+
+func haveCommonItem[T comparable](a, b []T) bool {
+	for _, item := range a {
+		if slices.Contains(b, item) {
+			return true
+		}
+	}
+	return false
 }

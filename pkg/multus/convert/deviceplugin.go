@@ -29,12 +29,14 @@ const (
 var pluginConfigKey = regexp.MustCompile(`(?is)^\s*\{.*"(resourceList"|configList".*"resourceName")`)
 
 // devicePluginKeys returns the keys of a ConfigMap's data that configure the device plugin.
-func devicePluginKeys(data any) []string {
+func devicePluginKeys(data any) (keys []string) {
 	values, _ := data.(map[string]any)
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(values)), func(key string) bool {
-		text, _ := values[key].(string)
-		return !pluginConfigKey.MatchString(text)
-	})
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if text, _ := values[key].(string); pluginConfigKey.MatchString(text) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 // readConfigMap reads the ConfigMap of the SR-IOV device plugin or of the shared RDMA device plugin.
@@ -112,7 +114,12 @@ func readPluginSelector(f *fields, resourceKey string, nodes map[string]string) 
 			f.fail(key, "the driver has no such selector; select the devices by pfNames or pciAddresses")
 		}
 	}
-	kernelDrivers := slices.DeleteFunc(slices.Clone(p.filter.Drivers), isUserspaceDriver)
+	var kernelDrivers []string
+	for _, driver := range p.filter.Drivers {
+		if !isUserspaceDriver(driver) {
+			kernelDrivers = append(kernelDrivers, driver)
+		}
+	}
 	hasUserspace := len(kernelDrivers) < len(p.filter.Drivers)
 	if hasUserspace && len(kernelDrivers) > 0 {
 		f.changed("drivers", "claims expect a kernel interface; give the devices for DPDK their own resource")
@@ -126,8 +133,13 @@ func readPluginSelector(f *fields, resourceKey string, nodes map[string]string) 
 	}
 	p.class = readClass(f, hasUserspace && len(kernelDrivers) == 0)
 	for _, linkType := range f.texts("linkTypes") {
-		attribute, isKnown := map[string]string{"ether": "ethernet", "infiniband": linkInfiniBand}[linkType]
-		if !isKnown {
+		var attribute string
+		switch linkType {
+		case "ether":
+			attribute = "ethernet"
+		case "infiniband":
+			attribute = linkInfiniBand
+		default:
 			f.fail("linkTypes", "%.64q is not ether or infiniband", linkType)
 		}
 		p.class.linkTypes = append(p.class.linkTypes, attribute)

@@ -66,10 +66,13 @@ func bindingPlugins(machine map[string]any) (names []string) {
 
 // readBindingPlugins reads the plugins that an object registers with KubeVirt.
 func (c *converter) readBindingPlugins(o manifest.Object) {
-	keys := map[string][]string{
-		"KubeVirt": {"spec", "configuration", "network", "binding"}, "HyperConverged": {"spec", "networkBinding"},
-	}[o.Text("kind")]
-	if keys == nil {
+	var keys []string
+	switch o.Text("kind") {
+	case "KubeVirt":
+		keys = []string{"spec", "configuration", "network", "binding"}
+	case "HyperConverged":
+		keys = []string{"spec", "networkBinding"}
+	default:
 		return
 	}
 	plugins, _ := valueAt(o.Content, keys...).(map[string]any)

@@ -20,10 +20,10 @@ func hasExclusiveCPUs(spec any) (found bool) {
 		limits, requests := textsAt(c, "resources", "limits"), textsAt(c, "resources", "requests")
 		for _, name := range []string{"cpu", "memory"} {
 			limit := milliValue(limits[name])
-			if limit == 0 || requests[name] != "" && milliValue(requests[name]) != limit {
+			if limit == 0 || (requests[name] != "" && milliValue(requests[name]) != limit) {
 				return false
 			}
-			found = found || name == "cpu" && limit%1000 == 0
+			found = found || (name == "cpu" && limit%1000 == 0)
 		}
 	}
 	return found

@@ -4,13 +4,14 @@
 package convert
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/multus/manifest"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
@@ -48,7 +49,9 @@ func (s *source) remarkf(format string, args ...any) {
 }
 
 func (s *source) failf(format string, args ...any) {
-	s.failure = cmp.Or(s.failure, fmt.Sprintf(format, args...))
+	if !s.failed() { // Only the first failure is reported.
+		s.failure = fmt.Sprintf(format, args...)
+	}
 }
 
 func (s *source) failed() bool { return s.failure != "" }
@@ -61,7 +64,8 @@ func (s *source) report() []string {
 	for _, f := range s.opened {
 		f.noteUnread()
 	}
-	return slices.Compact(slices.Sorted(slices.Values(s.notes)))
+	notes := slices.Sorted(slices.Values(s.notes))
+	return slices.Compact(notes)
 }
 
 // fields is a mapping in a source. It remembers the keys that were read, so that no other key is dropped silently. A
@@ -225,7 +229,7 @@ func (f *fields) optionalNumber(key string) *int32 {
 	return new(int32(number))
 }
 
-func (f *fields) number(key string) int32 { return *cmp.Or(f.optionalNumber(key), new(int32)) }
+func (f *fields) number(key string) int32 { return ptr.Deref(f.optionalNumber(key), 0) }
 
 func (f *fields) optionalFlag(key string) *bool {
 	switch text := f.rawText(key); strings.ToLower(text) {
@@ -240,7 +244,7 @@ func (f *fields) optionalFlag(key string) *bool {
 	return nil
 }
 
-func (f *fields) flag(key string) bool { return *cmp.Or(f.optionalFlag(key), new(bool)) }
+func (f *fields) flag(key string) bool { return ptr.Deref(f.optionalFlag(key), false) }
 
 // address returns an IP address, or the zero value if the field is unset.
 func (f *fields) address(key string) netip.Addr {

@@ -175,9 +175,12 @@ func (a *attachment) whySpoofs() string {
 		return "it turns the VF's spoof check off"
 	}
 	link := ptr.Deref(a.spec.Interface, v2alpha1.NetworkInterface{})
-	if name := cmp.Or(proxySysctl(link.SysctlIPv4.Map()), proxySysctl(link.SysctlIPv6.Map()),
-		proxySysctl(a.parameters.SysctlIPv4), proxySysctl(a.parameters.SysctlIPv6)); name != "" {
-		return "it sets " + name
+	for _, sysctls := range []map[string]string{
+		link.SysctlIPv4.Map(), link.SysctlIPv6.Map(), a.parameters.SysctlIPv4, a.parameters.SysctlIPv6,
+	} {
+		if name := proxySysctl(sysctls); name != "" {
+			return "it sets " + name
+		}
 	}
 	return ""
 }
@@ -222,7 +225,9 @@ func (c *converter) chooseOwnClass(a *attachment) {
 	if isRestricted && r.driver == "" {
 		r.plugin = cmp.Or(r.plugin, a.plugin)
 	}
-	if isRestricted && len(a.reservedParameters()) > 0 || a.needsRDMAGrant() && !r.rdma {
+	needsParameters := isRestricted && len(a.reservedParameters()) > 0
+	needsRDMA := a.needsRDMAGrant() && !r.rdma
+	if needsParameters || needsRDMA {
 		a.ownClass = blueprint.ClassName(c.resourceNames.take(r.name+"-"+a.name.String(), a.name.String()))
 	}
 }

@@ -155,11 +155,12 @@ func checkRangeSets(f *fields, key string, subnets []*subnet) {
 	}
 	seen := map[bool]bool{}
 	for _, s := range subnets {
-		if seen[s.cidr.Addr().Is4()] {
+		isIPv4 := s.cidr.Addr().Is4()
+		if seen[isIPv4] {
 			f.changed(key, "a pod gets one address of each IP family, not one of each range")
 			return
 		}
-		seen[s.cidr.Addr().Is4()] = true
+		seen[isIPv4] = true
 	}
 }
 

@@ -56,6 +56,7 @@ func (c *converter) readIsolation(objects []manifest.Object) (others []manifest.
 			continue
 		}
 		if c.NamespaceIsolation {
+			// With several configurations, a namespace is global only if all of them say so.
 			global = slices.DeleteFunc(global, func(name string) bool { return !slices.Contains(c.globalNamespaces, name) })
 		}
 		c.NamespaceIsolation = true

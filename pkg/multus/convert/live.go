@@ -93,7 +93,7 @@ func newDefinition(nad manifest.Object, classes []resourceapi.DeviceClass, optio
 	} else if sharesSubnets {
 		a.dropBandwidth(limitsDiffer)
 	}
-	a.isRestricted = slices.ContainsFunc(pools, func(p string) bool { return slices.Contains(options.RestrictedPools, p) })
+	a.isRestricted = haveCommonItem(pools, options.RestrictedPools)
 	c.completeAttachments()
 	if a.source.failed() {
 		return nil, errors.New(a.source.failure)

@@ -11,6 +11,20 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 )
 
+// This file turns policies whose node selectors may overlap into groups of nodes that do not, because only one
+// ClusterConfig may select a node.
+//
+// For example, the pool A is for the nodes with nic=intel, and the pool B for those with rack=1. All nodes start in one
+// group. Splitting it by the label nic, and each part by the label rack, gives:
+//
+//	nic=intel,  rack=1    A and B
+//	nic=intel,  rack!=1   A
+//	nic!=intel, rack=1    B
+//	nic!=intel, rack!=1   no pool, so the group is dropped
+//
+// If the input includes the Nodes, a group is also dropped if none of them is in it. If a pool selects none of those
+// Nodes, its selector counts as the labels of one more node.
+
 // Limits of a label selector in the API.
 const maxExpressions, maxLabelValues = 16, 1024
 
@@ -69,7 +83,7 @@ func divide(pools []*pool, nodes []labels.Set, limit int) (done []nodeGroup, isC
 	for len(pending) > 0 && len(done)+len(pending) <= limit {
 		group := pending[0]
 		pending = pending[1:]
-		if len(group.pools) == 0 || len(nodes) > 0 && len(group.nodes) == 0 {
+		if len(group.pools) == 0 || (len(nodes) > 0 && len(group.nodes) == 0) {
 			continue
 		}
 		if key, found := group.undecidedLabel(); found {

@@ -126,8 +126,7 @@ func addressesIn(items []any, key string) (addresses []netip.Addr) {
 
 // isNodesOwn reports whether the node's own network uses the link.
 func (l *nodeLinks) isNodesOwn(link nodeLink) bool {
-	return link.hasDefaultRoute ||
-		slices.ContainsFunc(link.addresses, func(a netip.Addr) bool { return slices.Contains(l.addresses, a) })
+	return link.hasDefaultRoute || haveCommonItem(link.addresses, l.addresses)
 }
 
 func (l *nodeLinks) servesIPvlan(name string) bool {

@@ -112,8 +112,9 @@ func definesNetwork(o manifest.Object) (found bool) {
 	walk(o.Content, func(m map[string]any) bool {
 		inner := manifest.Object{Content: m}
 		additional, _ := m["additionalNetworks"].([]any)
-		found = found || networkKind.MatchString(inner.Text("kind")) && m["spec"] != nil || len(additional) > 0 ||
-			strings.Contains(inner.Text("spec", "config"), `"cniVersion"`)
+		isNetworkObject := networkKind.MatchString(inner.Text("kind")) && m["spec"] != nil
+		hasCNIConfig := strings.Contains(inner.Text("spec", "config"), `"cniVersion"`)
+		found = found || isNetworkObject || len(additional) > 0 || hasCNIConfig
 		return !found
 	})
 	return found

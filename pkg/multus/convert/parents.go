@@ -130,10 +130,13 @@ func separateParents(attachments []*attachment) {
 		for _, a := range attachments {
 			p := a.ownPool
 			parent := a.parent()
-			if parent == "" || p.mode == "" || canMove != (a.spec.Vlan != 0 && a.plugin != pluginVLAN) {
+			isMovable := a.spec.Vlan != 0 && a.plugin != pluginVLAN
+			if parent == "" || p.mode == "" || isMovable != canMove {
 				continue
 			}
-			modes[parent] = cmp.Or(modes[parent], p.mode)
+			if modes[parent] == "" {
+				modes[parent] = p.mode
+			}
 			if modes[parent] != p.mode && canMove {
 				a.keepVLANInterface(parent + " has another kind or mode")
 			}

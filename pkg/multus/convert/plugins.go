@@ -97,14 +97,14 @@ func (a *attachment) readHostDevice(f *fields) {
 	hasIPAM := !isEmpty(valueAt(f.get("ipam"), "type"))
 	keepsAll := f.flag("useInterfaceNetwork")
 	if a.resourceName == "" && virtualInterface.MatchString(f.text("device")) {
-		a.replaceVirtualDevice(f, keepsAll || !hasIPAM && a.plugin == pluginAMD)
+		a.replaceVirtualDevice(f, keepsAll || (!hasIPAM && a.plugin == pluginAMD))
 		return
 	}
 	a.readDevice(f, addressKey)
 	if hasIPAM && keepsAll {
 		f.fail("useInterfaceNetwork", "a NIC cannot have both its own addresses and those of ipam; remove one")
 	}
-	if hasIPAM || !keepsAll && a.plugin != pluginAMD {
+	if hasIPAM || (!keepsAll && a.plugin != pluginAMD) {
 		return
 	}
 	a.parameters.KeepAddresses = true

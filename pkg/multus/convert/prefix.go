@@ -77,8 +77,11 @@ func (c *converter) requestedNames() (names []string) {
 
 func (c *converter) noteGuessedPrefix(a *attachment) {
 	fix := "include a pod or pass --resource-prefix"
-	if slices.ContainsFunc(c.workloads, func(w *workload) bool { return slices.Contains(w.attachments, a) }) {
-		fix = "pass --resource-prefix, because its pods have no limit that shows it"
+	for _, w := range c.workloads {
+		if slices.Contains(w.attachments, a) {
+			fix = "pass --resource-prefix, because its pods have no limit that shows it"
+			break
+		}
 	}
 	a.source.remarkf("its resource is taken as %s; if the operator has another prefix, %s", a.resourceName, fix)
 }

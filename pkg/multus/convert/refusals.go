@@ -30,7 +30,7 @@ func probably(format string, args ...any) shortage {
 func (c *converter) checkDevices(attachments []*attachment) {
 	for _, a := range attachments {
 		// The plugin rdma and rdmaIsolation work only in the exclusive mode.
-		c.links.hasExclusiveRDMA = c.links.hasExclusiveRDMA || a.movesHardware() && a.parameters.RDMA
+		c.links.hasExclusiveRDMA = c.links.hasExclusiveRDMA || (a.movesHardware() && a.parameters.RDMA)
 	}
 	for _, a := range attachments {
 		a.refusal = a.settingsRefusal()
@@ -102,9 +102,12 @@ func (c *converter) parentRefusal(a *attachment) shortage {
 }
 
 func (a *attachment) hasSubnetOf(addresses []netip.Addr) bool {
-	return slices.ContainsFunc(a.spec.Subnets, func(s v2alpha1.NetworkSubnet) bool {
-		return slices.ContainsFunc(addresses, s.Prefix().Contains)
-	})
+	for _, s := range a.spec.Subnets {
+		if slices.ContainsFunc(addresses, s.Prefix().Contains) {
+			return true
+		}
+	}
+	return false
 }
 
 // whyNoParent returns a phrase that follows the link's name, or "" if the link can be the attachment's parent.
@@ -281,14 +284,29 @@ func isPrivileged(container any) bool {
 
 // hasNetCapability reports whether a container of a pod spec has what podCapabilities: None refuses.
 func hasNetCapability(spec any) bool {
-	return slices.ContainsFunc(containersAt(spec), func(container any) bool {
-		lists := func(key string, names ...string) bool {
-			return slices.ContainsFunc(listAt(container, "securityContext", "capabilities", key), func(name any) bool {
-				upper := strings.ToUpper(fmt.Sprint(name))
-				// As in the agent, the prefix counts only where it grants more: some runtimes ignore it in drop.
-				return slices.Contains(names, upper) || key == "add" && slices.Contains(names, strings.TrimPrefix(upper, "CAP_"))
-			})
+	for _, container := range containersAt(spec) {
+		if isPrivileged(container) {
+			continue
 		}
-		return !isPrivileged(container) && (!lists("drop", "ALL", "NET_RAW") || lists("add", "ALL", "NET_RAW", "NET_ADMIN"))
-	})
+		dropsNetRaw := listsCapability(container, "drop", "ALL", "NET_RAW")
+		if !dropsNetRaw || listsCapability(container, "add", "ALL", "NET_RAW", "NET_ADMIN") {
+			return true
+		}
+	}
+	return false
+}
+
+// listsCapability reports whether a container has one of the names in its list of capabilities to "add" or to "drop".
+func listsCapability(container any, list string, names ...string) bool {
+	for _, item := range listAt(container, "securityContext", "capabilities", list) {
+		name := strings.ToUpper(fmt.Sprint(item))
+		// As in the agent, the prefix counts only where it grants more: some runtimes ignore it in drop.
+		if list == "add" {
+			name = strings.TrimPrefix(name, "CAP_")
+		}
+		if slices.Contains(names, name) {
+			return true
+		}
+	}
+	return false
 }

@@ -186,13 +186,14 @@ func (a *attachment) capacity() int64 {
 	if len(a.spec.Subnets) == 0 || a.spec.HasPerNodeSubnets() {
 		return -1
 	}
-	const plenty = 1 << 40 // It keeps the sum from overflowing.
-	byFamily := map[bool]int64{}
+	const plenty = 1 << 40      // It keeps the sum from overflowing.
+	byBitLen := map[int]int64{} // The length of an address stands for its IP family.
 	for i := range a.spec.Subnets {
 		addresses, _ := a.spec.Addresses(i) // The spec is valid.
-		byFamily[a.spec.Subnets[i].Prefix().Addr().Is4()] += min(v2alpha1.CountAddresses(addresses), plenty)
+		byBitLen[a.spec.Subnets[i].Prefix().Addr().BitLen()] += min(v2alpha1.CountAddresses(addresses), plenty)
 	}
-	return slices.Min(slices.Collect(maps.Values(byFamily)))
+	counts := slices.Collect(maps.Values(byBitLen))
+	return slices.Min(counts)
 }
 
 // probes reports whether a pod with a static address would notice another pod that has it. Under Multus, a bridge could

@@ -38,14 +38,21 @@ func (a *attachment) deleteRoutes(f *fields) {
 		deleted = append(deleted, item.parsePrefix("dst", item.text("dst")).Masked())
 	}
 	hasGateway := len(a.cni.Gateways) > 0 || slices.ContainsFunc(a.subnets, (*subnet).hasGateway)
-	a.routes = slices.DeleteFunc(a.routes, func(r route) bool {
-		hasNextHop := r.via.IsValid() && !r.via.IsUnspecified() || !r.via.IsValid() && hasGateway
+	isDeleted := func(r route) bool {
+		if r.table != 0 {
+			return false
+		}
+		hasNextHop := hasGateway
+		if r.via.IsValid() {
+			hasNextHop = !r.via.IsUnspecified()
+		}
 		isDefault := r.to.Bits() == 0
 		if flushesAll {
-			return r.table == 0 && (hasNextHop || isDefault)
+			return hasNextHop || isDefault
 		}
-		return r.table == 0 && (flushesDefault && isDefault || slices.Contains(deleted, r.to))
-	})
+		return (flushesDefault && isDefault) || slices.Contains(deleted, r.to)
+	}
+	a.routes = slices.DeleteFunc(a.routes, isDeleted)
 	switch dhcp := a.spec.DHCP; {
 	case dhcp == nil:
 	case flushesAll:

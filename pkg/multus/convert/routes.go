@@ -127,8 +127,14 @@ func (a *attachment) hasSourceTables() bool {
 
 // gatewayVaries reports whether only the agent knows a pod's gateway.
 func (a *attachment) gatewayVaries() bool {
-	return slices.ContainsFunc(a.subnets, func(s *subnet) bool { return s.perNode != nil }) ||
-		len(a.subnets) > 2 || len(a.subnets) == 2 && a.subnets[0].cidr.Addr().Is4() == a.subnets[1].cidr.Addr().Is4()
+	if slices.ContainsFunc(a.subnets, func(s *subnet) bool { return s.perNode != nil }) {
+		return true
+	}
+	// The gateway also varies if an IP family has several subnets.
+	if len(a.subnets) == 2 {
+		return a.subnets[0].cidr.Addr().Is4() == a.subnets[1].cidr.Addr().Is4()
+	}
+	return len(a.subnets) > 2
 }
 
 // fitsNetwork reports whether a network can have the i-th route. It leaves space for the default routes of sbr.

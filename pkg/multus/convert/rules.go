@@ -174,10 +174,13 @@ func addsNetRaw(spec any) bool {
 
 // servesDHCP reports whether a container declares the port of a DHCP or DHCPv6 server.
 func servesDHCP(spec any) bool {
-	return slices.ContainsFunc(containersAt(spec), func(container any) bool {
-		return slices.ContainsFunc(listAt(container, "ports"), func(item any) bool {
+	for _, container := range containersAt(spec) {
+		for _, item := range listAt(container, "ports") {
 			port := textsAt(item)
-			return port["protocol"] == "UDP" && (port["containerPort"] == "67" || port["containerPort"] == "547")
-		})
-	})
+			if port["protocol"] == "UDP" && (port["containerPort"] == "67" || port["containerPort"] == "547") {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -37,8 +37,8 @@ func (c *converter) shareRDMA(attachments []*attachment) {
 			}
 		}
 		for _, a := range attachments {
-			isOnNIC := a.otherResource == r.name || slices.Contains(r.ifNames, a.parent()) || len(r.ifNames) == 0 &&
-				requested[a]
+			isRequestedOnAnyNIC := len(r.ifNames) == 0 && requested[a]
+			isOnNIC := a.otherResource == r.name || slices.Contains(r.ifNames, a.parent()) || isRequestedOnAnyNIC
 			isUsed = isUsed || a.resourceName == r.name // Another policy defines the resource for other nodes.
 			if !isOnNIC || a.parent() == "" || a.plugin == pluginBridge || a.resourceName != "" {
 				continue

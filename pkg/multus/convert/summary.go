@@ -27,7 +27,8 @@ type verdict struct {
 }
 
 func newVerdict(title string, details ...string) verdict {
-	return verdict{title, slices.Compact(slices.Sorted(slices.Values(details)))}
+	sorted := slices.Sorted(slices.Values(details))
+	return verdict{title, slices.Compact(sorted)}
 }
 
 // linesOf prints each detail once. One that several verdicts have gets a number, to which the later ones refer.

@@ -16,7 +16,7 @@ import (
 // 0.9. It returns nil for other plugins, and for those with widespread forks, such as sriov-cni.
 func keysOfPlugin(plugin string) []string {
 	const route = " routes dst gw mtu advmss priority table scope"
-	keys := map[string]string{
+	byPlugin := map[string]string{
 		pluginMacvlan:    "master mode mtu mac linkInContainer bcqueuelen",
 		pluginIPvlan:     "master mode mtu linkInContainer",
 		pluginVLAN:       "master mtu vlanId linkInContainer",
@@ -34,7 +34,8 @@ func keysOfPlugin(plugin string) []string {
 			"etcd_cert_file etcd_host etcd_key_file etcd_password etcd_username exclude gateway ipRanges kubernetes " +
 			"leader_lease_duration leader_renew_deadline leader_retry_period log_file log_level network_name " +
 			"node_slice_size range range_end range_start reconciler_cron_expression sleep_for_race" + route,
-	}[plugin]
+	}
+	keys := byPlugin[plugin]
 	if keys == "" {
 		return nil
 	}
@@ -45,10 +46,12 @@ func keysOfPlugin(plugin string) []string {
 func (f *fields) noteUnread() {
 	known := keysOfPlugin(f.plugin)
 	// Reporting a key marks it as read, so the list must not be computed again for each key.
-	unset := slices.DeleteFunc(slices.Sorted(maps.Keys(f.read)), func(key string) bool {
-		_, isSet := f.values[key]
-		return isSet
-	})
+	var unset []string
+	for _, key := range slices.Sorted(maps.Keys(f.read)) {
+		if _, isSet := f.values[key]; !isSet {
+			unset = append(unset, key)
+		}
+	}
 	for _, key := range f.unreadKeys() {
 		meant := similarKey(key, unset)
 		isKnown := slices.ContainsFunc(known, func(k string) bool { return strings.EqualFold(k, key) })
@@ -79,18 +82,23 @@ func similarKey(key string, unset []string) string {
 	const leastInCommon = 4
 	key = simplify(key)
 	inCommon := func(other string) (n int) {
-		for other = simplify(other); n < min(len(key), len(other)) && key[n] == other[n]; n++ {
+		other = simplify(other)
+		for n < min(len(key), len(other)) && key[n] == other[n] {
+			n++
 		}
 		return n
 	}
 	distance := func(other string) int { return max(len(simplify(other))-len(key), len(key)-len(simplify(other))) }
-	unset = slices.DeleteFunc(slices.Clone(unset), func(other string) bool {
-		return inCommon(other) < min(leastInCommon, len(key))
-	})
-	if len(unset) == 0 {
+	var similar []string
+	for _, other := range unset {
+		if inCommon(other) >= min(leastInCommon, len(key)) {
+			similar = append(similar, other)
+		}
+	}
+	if len(similar) == 0 {
 		return ""
 	}
-	return slices.MinFunc(unset, func(a, b string) int {
+	return slices.MinFunc(similar, func(a, b string) int {
 		return cmp.Or(cmp.Compare(inCommon(b), inCommon(a)), cmp.Compare(distance(a), distance(b)))
 	})
 }

@@ -49,7 +49,13 @@ func (w *workload) judgeMachine(a *attachment, binding string) {
 	} else if r != nil && binding == "bridge" && r.driver != "" {
 		w.failf("%sa VF on vfio-pci has no interface for the binding bridge; use the binding sriov", prefix)
 	}
-	kind := map[string]string{pluginMacvlan: pluginMacvlan, pluginVLAN: pluginMacvlan, pluginIPvlan: pluginIPvlan}[a.plugin]
+	var kind string
+	switch a.plugin {
+	case pluginMacvlan, pluginVLAN:
+		kind = pluginMacvlan
+	case pluginIPvlan:
+		kind = pluginIPvlan
+	}
 	if kind != "" && len(w.bindings) == 0 {
 		w.changes = append(w.changes, prefix+kubevirt.NotBridgeable(kind))
 	}

@@ -124,11 +124,9 @@ func (p Parents) InBothForms(a, b *v2alpha1.CiliumNetworkDriverNetworkSpec) bool
 	if a.Vlan == 0 || b.Vlan != 0 {
 		return false
 	}
-	isOn := func(n *v2alpha1.CiliumNetworkDriverNetworkSpec, parent string) bool {
-		return slices.ContainsFunc(p[parent], func(pool string) bool { return slices.Contains(n.Pools, pool) })
-	}
 	for lower := range p {
-		if isOn(a, lower) && isOn(b, fmt.Sprintf("%s.%d", lower, a.Vlan)) {
+		vlanInterface := fmt.Sprintf("%s.%d", lower, a.Vlan)
+		if haveCommonItem(p[lower], a.Pools) && haveCommonItem(p[vlanInterface], b.Pools) {
 			return true
 		}
 	}

@@ -138,7 +138,7 @@ func (a *attachment) readWhereaboutsRange(f *fields) *subnet {
 func (a *attachment) setWhereaboutsGateway(f *fields, gateway netip.Addr) {
 	isInside := slices.ContainsFunc(a.subnets, func(s *subnet) bool { return s.cidr.Contains(gateway) })
 	for _, s := range a.subnets {
-		if s.cidr.Contains(gateway) || !isInside && s.cidr.Addr().Is4() == gateway.Is4() {
+		if s.cidr.Contains(gateway) || (!isInside && s.cidr.Addr().Is4() == gateway.Is4()) {
 			s.gateway = gateway
 		}
 	}

@@ -57,7 +57,9 @@ type workload struct {
 }
 
 func (w *workload) failf(format string, args ...any) {
-	w.failure = cmp.Or(w.failure, fmt.Sprintf(format, args...))
+	if w.failure == "" { // Only the first failure is reported.
+		w.failure = fmt.Sprintf(format, args...)
+	}
 }
 
 // templateParameter matches a parameter of an OpenShift Template or of envsubst.
@@ -80,7 +82,10 @@ func (c *converter) readWorkloads(o manifest.Object) (found bool) {
 		var err error
 		w.selections, err = multus.ParseNetworks(pod.Annotations[multus.NetworksAnnotation], pod.Namespace)
 		if name := templateParameter.FindString(pod.Annotations[multus.NetworksAnnotation]); name != "" {
-			field := map[bool]string{true: "networkName", false: "annotation"}[w.isMachine]
+			field := "annotation"
+			if w.isMachine {
+				field = "networkName"
+			}
 			w.failf("its %s has the unresolved parameter %s; convert the processed template", field, name)
 		} else if err != nil {
 			w.failf("the webhook will refuse its annotation: %v", err)

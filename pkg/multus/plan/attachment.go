@@ -65,13 +65,15 @@ func loadAttachment(ctx context.Context, objects Objects, s multus.Selection, na
 // isShared reports whether another namespace that may join the template's network may also use the template. Static
 // addresses belong to the template's owner.
 func (a *attachment) isShared() bool {
-	return a.template.Annotations[multus.AllNamespacesAnnotation] == "true" ||
-		a.joined != nil && len(a.config.WithAllAddresses().Addresses) == 0 && a.config.MAC == ""
+	if a.template.Annotations[multus.AllNamespacesAnnotation] == "true" {
+		return true
+	}
+	return a.joined != nil && len(a.config.WithAllAddresses().Addresses) == 0 && a.config.MAC == ""
 }
 
 func (a *attachment) load(ctx context.Context, objects Objects, namespace string) error {
 	err := objects.Get(ctx, a.Network, a.template)
-	if apierrors.IsNotFound(err) || err == nil && a.template.Labels[multus.AttachmentLabel] != "true" {
+	if apierrors.IsNotFound(err) || (err == nil && a.template.Labels[multus.AttachmentLabel] != "true") {
 		return fmt.Errorf("a ResourceClaimTemplate with that name and the label %s=true %w; create it from the "+
 			"NetworkAttachmentDefinition with kubectl ndev convert", multus.AttachmentLabel, ErrUnavailable)
 	}
@@ -140,7 +142,7 @@ func (a *attachment) readParameters(class *resourceapi.DeviceClass) error {
 
 // parse decodes parameters, and takes the driver's name from them because clusters can rename the driver.
 func (a *attachment) parse(opaque *resourceapi.OpaqueDeviceConfiguration) (types.DeviceConfig, error) {
-	if opaque == nil || a.driver != "" && a.driver != opaque.Driver {
+	if opaque == nil || (a.driver != "" && a.driver != opaque.Driver) {
 		return types.DeviceConfig{}, errors.New("they must all be opaque parameters for one driver")
 	}
 	a.driver = opaque.Driver

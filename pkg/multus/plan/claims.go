@@ -84,7 +84,12 @@ func Claims(ctx context.Context, objects Objects, selections []multus.Selection,
 		}
 		devices := []*attachment{a}
 		if a.isBond() {
-			devices = slices.DeleteFunc(slices.Clone(attachments), func(m *attachment) bool { return bondOf[m] != a })
+			devices = nil
+			for _, member := range attachments {
+				if bondOf[member] == a {
+					devices = append(devices, member)
+				}
+			}
 		}
 		a.keepGuestMAC(namespace)
 		template, err := generateTemplate(a, devices, namespace)

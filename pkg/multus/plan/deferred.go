@@ -47,8 +47,12 @@ func Deferred(pod *corev1.Pod, namespace string) (claims []Claim) {
 // TemplatesOf returns the planned templates by the names that a stored pod has for them. It omits those that no longer
 // fit the pod. Deferred templates fit only if the pod has exactly the planned claims.
 func (p Plan) TemplatesOf(pod *corev1.Pod) map[string]*resourceapi.ResourceClaimTemplate {
-	entries := slices.DeleteFunc(slices.Clone(pod.Spec.ResourceClaims),
-		func(e corev1.PodResourceClaim) bool { return !IsGenerated(e) })
+	var entries []corev1.PodResourceClaim
+	for _, entry := range pod.Spec.ResourceClaims {
+		if IsGenerated(entry) {
+			entries = append(entries, entry)
+		}
+	}
 	sameEntries := slices.EqualFunc(entries, p.Claims,
 		func(e corev1.PodResourceClaim, c Claim) bool { return e.Name == c.Entry })
 	templates := map[string]*resourceapi.ResourceClaimTemplate{}

@@ -93,7 +93,7 @@ func (a *attachment) gatewayRoutes() (routes []route) {
 		routes = append(routes, defaultRoute(netip.IPv4Unspecified(), netip.Addr{}))
 	}
 	for _, subnet := range a.joined.Spec.Subnets {
-		if subnet.Gateway != "" || subnet.PerNode != nil && subnet.PerNode.GatewayOffset != nil {
+		if subnet.Gateway != "" || (subnet.PerNode != nil && subnet.PerNode.GatewayOffset != nil) {
 			routes = append(routes, defaultRoute(subnet.Prefix().Addr(), netip.Addr{}))
 		}
 	}
