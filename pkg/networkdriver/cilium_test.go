@@ -20,7 +20,6 @@ import (
 
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/crdschema/crdtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestatus"
 )
 
@@ -103,13 +102,17 @@ func TestForeignCRDs(t *testing.T) {
 		time.Minute, 10*time.Millisecond)
 }
 
-// With the CRDs of the previous release, the agent applies its config and reports the CRDs as Degraded.
+// With a CRD that lacks a field, the agent names that field, and manages the devices of running pods.
 func TestOutdatedCRDs(t *testing.T) {
-	configs := &outage{nodeConfigs: nodeConfigs{first: nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{})}}
-	a := startAgent(t, outdatedCRDs{configs, crdtest.Outdated(t, "../..")}, node())
-	a.waitFor(t, nodestatus.ReasonWaitingForNRI)
-	a.waitForEvent(t, nodestatus.ReasonOutdatedCRD, "--take-ownership")
-	require.Eventually(t, func() bool { return configs.has(nodestatus.ReasonOutdatedCRD) }, time.Minute, 10*time.Millisecond)
+	api := outdatedCRDs{objects: crds.Objects()}
+	api.Handler = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("request under an outdated CRD: %s %s", r.Method, r.URL)
+	})
+	delete(api.objects[0].Spec.Versions[0].Schema.OpenAPIV3Schema.Properties, "spec")
+	a := startAgent(t, api, holder(t, v2alpha1.DefaultDriverName)...)
+	a.waitFor(t, nodestatus.ReasonOutdatedCRD)
+	a.waitForHeld(t)
+	a.waitForEvent(t, nodestatus.ReasonOutdatedCRD, "lacks the field spec; repair it with")
 }
 
 func TestServerOutsideClusterCIDRs(t *testing.T) {

@@ -48,9 +48,7 @@ func clusters() []cluster {
 				"TestInlineAddresses", "TestStaticAddresses", "TestNetworkAddresses", "TestNetworkFull", "TestNetworkReuse",
 				"TestSharedSubnet", "TestDuplicateAddress",
 			}},
-			{name: "configs", tests: []string{
-				"TestClusterConfig", "TestPinning", "TestAgentGone", "TestOutdatedCRDs", "TestSecondDay",
-			}},
+			{name: "configs", tests: []string{"TestClusterConfig", "TestPinning", "TestAgentGone", "TestSecondDay"}},
 			{name: "leaving-multus", tests: []string{"TestMultusGuide"}},
 			{name: "trial", tests: []string{"TestTrial"}},
 			{name: "gitops", tests: []string{"TestNetworkFromGit", "TestLANFromGit", "TestTwoTeams", "TestIndependentNetworks"}},

@@ -6,16 +6,12 @@
 // The API server silently drops a field that a CRD lacks, both when it returns an object and when it stores one. With
 // the CRDs of Cilium's own network driver, or those of an older release, a restriction would then look as if nobody had
 // set it. The expected fields come from the Go types, from which the CRDs are generated.
-//
-// The only exceptions are the fields that were added since the previous release, so that upgrades and rollbacks stay
-// gradual. A CRD that lacks only those is outdated, but usable.
 package crdschema
 
 import (
 	"encoding/json"
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -50,7 +46,8 @@ func kinds() (map[string]reflect.Type, error) {
 type result struct {
 	// problem is why the CRD is not usable, or "".
 	problem string
-	absent  []absentField
+	// isOutdated is true if the problem is a missing field.
+	isOutdated bool
 }
 
 // check returns what the CRD lacks for objects of type t. Additional fields, as in a newer release, are fine.
@@ -59,15 +56,10 @@ func (d *definition) check(t reflect.Type) result {
 		if version.Name != v2alpha1.Version || !version.Served {
 			continue
 		}
-		var absent []absentField
-		for _, path := range version.Schema.OpenAPIV3Schema.missing(t, "") {
-			i := slices.IndexFunc(newerFields, func(f newerField) bool { return f.kind == d.Spec.Names.Kind && f.path == path })
-			if i < 0 {
-				return result{problem: "lacks the field " + path}
-			}
-			absent = append(absent, absentField{newerFields[i], d.Spec.Names.Plural})
+		if paths := version.Schema.OpenAPIV3Schema.missing(t, ""); len(paths) > 0 {
+			return result{problem: "is outdated and lacks the field " + paths[0], isOutdated: true}
 		}
-		return result{absent: absent}
+		return result{}
 	}
 	return result{problem: fmt.Sprintf("does not serve version %s", v2alpha1.Version)}
 }

@@ -8,13 +8,12 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
-// Repair is the end of a message about an unusable or outdated CRD. Helm 4 keeps the client-side apply of a release that
+// Repair is the end of a message about an unusable CRD. Helm 4 keeps the client-side apply of a release that
 // Helm 3 installed, and then refuses --force-conflicts.
 const Repair = "repair it with: helm upgrade RELEASE CHART -n NAMESPACE --reset-then-reuse-values " +
 	"--set crds.networkDriver=true --take-ownership --server-side=true --force-conflicts " +
@@ -62,9 +61,6 @@ func (s *store) check(d *definition) {
 }
 
 func (s *store) summary() State {
-	state := State{Known: true}
-	var names []string
-	var absent []absentField
 	for _, kind := range slices.Sorted(maps.Keys(s.types)) {
 		r, labeled := s.results[kind]
 		if !labeled {
@@ -72,17 +68,8 @@ func (s *store) summary() State {
 		}
 		if r.problem != "" {
 			cause := fmt.Sprintf("the CRD of %s %s", kind, r.problem)
-			return State{Known: true, Problem: cause + "; " + Repair, Cause: cause}
-		}
-		absent = append(absent, r.absent...)
-		if len(r.absent) > 0 {
-			names = append(names, kind)
+			return State{Known: true, Problem: cause + "; " + Repair, Cause: cause, IsOutdated: r.isOutdated}
 		}
 	}
-	if len(names) > 0 {
-		state.absent = absent
-		state.Outdated = fmt.Sprintf("the CRD of %s is outdated, so fields that are newer than release %s cannot be used; "+
-			"unless you are rolling back, %s", strings.Join(names, ", "), previousRelease, Repair)
-	}
-	return state
+	return State{Known: true}
 }

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -36,18 +35,11 @@ type State struct {
 	Problem string
 	// Cause is the part of Problem that [Repair] removes. It is empty if the CRDs could not be checked.
 	Cause string
-	// Outdated names the usable CRDs that lack fields of this release, and how to repair them. It may be empty.
-	Outdated string
+	// IsOutdated is true if the CRD that Problem names is the driver's own, but lacks a field of this release.
+	IsOutdated bool
 
-	absent []absentField
-	// repairs counts how often the CRDs have gained fields. Objects that were read before a repair lack those fields.
+	// repairs counts how often the CRDs have become usable again. Objects that were read before may lack fields.
 	repairs int
-}
-
-// isRepairOf reports whether the CRDs have fields that they lacked in an earlier state.
-func (s State) isRepairOf(earlier State) bool {
-	isPresent := func(f absentField) bool { return !slices.Contains(s.absent, f) }
-	return earlier.Problem != "" || slices.ContainsFunc(earlier.absent, isPresent)
 }
 
 // Watcher follows the driver's CRDs with one watch, and keeps other components from using them while they are not
@@ -99,9 +91,8 @@ func (w *Watcher) publish(ctx context.Context, log *slog.Logger, seen *concurren
 		next.repairs = current.repairs
 		var recovered <-chan time.Time
 		switch {
-		case next.Known == current.Known && next.Problem == current.Problem &&
-			slices.Equal(next.absent, current.absent):
-		case next.Problem == "" && next.isRepairOf(current):
+		case next.Known == current.Known && next.Problem == current.Problem:
+		case next.Problem == "" && current.Problem != "":
 			recovered = time.After(recoveryDelay)
 		default:
 			w.set(log, next)
@@ -118,11 +109,8 @@ func (w *Watcher) publish(ctx context.Context, log *slog.Logger, seen *concurren
 }
 
 func (w *Watcher) set(log *slog.Logger, state State) {
-	switch {
-	case state.Problem != "":
+	if state.Problem != "" {
 		log.Error("The driver's CRDs are not usable; running pods keep their devices", "reason", state.Problem)
-	case state.Outdated != "":
-		log.Warn("The driver's CRDs are outdated; the driver keeps serving", "reason", state.Outdated)
 	}
 	w.state.Set(state)
 }
@@ -149,9 +137,9 @@ func (w *Watcher) Check(ctx context.Context) error {
 	return err
 }
 
-// WhileUsable calls run each time the CRDs become usable or gain fields. It cancels run's context before that, and when
-// the CRDs are no longer usable. Each call must read its objects again. WhileUsable returns when ctx is canceled, or
-// with the result of a call that returns by itself.
+// WhileUsable calls run each time the CRDs become usable, and cancels run's context when they no longer are. Each call
+// must read its objects again. WhileUsable returns when ctx is canceled, or with the result of a call that returns by
+// itself.
 func (w *Watcher) WhileUsable(ctx context.Context, run func(context.Context) error) error {
 	for ctx.Err() == nil {
 		start, err := w.await(ctx, func(s State) bool { return s.Known && s.Problem == "" })
@@ -173,9 +161,9 @@ func (w *Watcher) WhileUsable(ctx context.Context, run func(context.Context) err
 	return nil
 }
 
-// Protect is [Watcher.RestrictWrites], but all requests also fail unless the CRDs are usable.
+// Protect returns a copy of config whose requests fail unless the CRDs are usable.
 func (w *Watcher) Protect(config *rest.Config) *rest.Config {
-	config = w.RestrictWrites(config)
+	config = rest.CopyConfig(config)
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return protected{w, next} })
 	return config
 }

@@ -19,7 +19,6 @@ import (
 
 	"github.com/cilium/hive/cell"
 	"github.com/stretchr/testify/require"
-	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -30,10 +29,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 )
 
-func generated(t *testing.T) []definition { return definitionsOf(t, crds.Objects()) }
-
-func definitionsOf(t *testing.T, objects []*apiextensionsv1.CustomResourceDefinition) []definition {
-	raw, err := json.Marshal(objects)
+func generated(t *testing.T) []definition {
+	raw, err := json.Marshal(crds.Objects())
 	require.NoError(t, err)
 	var all []definition
 	require.NoError(t, json.Unmarshal(raw, &all))
@@ -42,7 +39,7 @@ func definitionsOf(t *testing.T, objects []*apiextensionsv1.CustomResourceDefini
 
 func (d *definition) root() *fieldSchema { return d.Spec.Versions[0].Schema.OpenAPIV3Schema }
 
-// The generated CRDs pass the check, and fail it without any one of their fields, except the newer ones.
+// The generated CRDs pass the check, and fail it without any one of their fields.
 func TestEveryFieldCounts(t *testing.T) {
 	types, err := kinds()
 	require.NoError(t, err)
@@ -62,11 +59,8 @@ func TestEveryFieldCounts(t *testing.T) {
 			for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
 				field := s.Properties[name]
 				delete(s.Properties, name)
-				if r := d.check(goType); len(r.absent) > 0 {
-					require.Equal(t, []string{d.Spec.Names.Kind, path + name}, []string{r.absent[0].kind, r.absent[0].path})
-				} else {
-					require.Equal(t, "lacks the field "+path+name, r.problem, d.Name)
-				}
+				want := result{problem: "is outdated and lacks the field " + path + name, isOutdated: true}
+				require.Equal(t, want, d.check(goType), d.Name)
 				s.Properties[name] = field
 				removeEach(field, path+name+".")
 			}
@@ -132,25 +126,15 @@ func TestWatcher(t *testing.T) {
 
 		events.Modify(pruned)
 		requireRefused("lacks the field spec; repair it with: helm upgrade")
+		state, _ := g.State()
+		require.True(t, state.IsOutdated)
 		events.Modify(&good[0])
 		requireRefused("lacks the field spec") // An API server may still use the former schema.
 		requireRun(2)
 
-		t.Log("A rollback of the CRDs interrupts nothing. After the next upgrade, the objects are read again.")
-		for _, d := range released(t) {
-			events.Modify(&d)
-		}
-		requireRun(2)
-		state, _ := g.State()
-		require.Equal(t, len(newerFields) > 0, state.Outdated != "")
-		for i := range good {
-			events.Modify(&good[i])
-		}
-		requireRun(2 + int32(min(len(newerFields), 1)))
-		state, _ = g.State()
-		require.Empty(t, state.Outdated)
-
 		events.Delete(&good[0]) // A changed label also causes this event.
 		requireRefused("is missing, outdated or Cilium's own")
+		state, _ = g.State()
+		require.False(t, state.IsOutdated)
 	})
 }

@@ -162,8 +162,7 @@ func OwnerSetName(network, address string) string {
 }
 
 // AttachmentsAnnotation on a peer set lists, separated by commas, the definitions of the set's network that matter to
-// the policies of the set's namespace. Agents get their [Attachments] from it, because they watch no networks. Unlike a
-// field, an annotation is also stored under the CRDs of an earlier release.
+// the policies of the set's namespace. Agents get their [Attachments] from it, because they watch no networks.
 const AttachmentsAnnotation = "networkdriver.cilium.io/attachments"
 
 // AttachmentSetName names the peer set that has [AttachmentsAnnotation], and no peers.

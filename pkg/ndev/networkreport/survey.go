@@ -187,7 +187,13 @@ func (s *survey) readNetworks(ctx context.Context) error {
 		return class, s.classes != nil
 	}
 	// The check is only a hint, so a caller who may not list CRDs gets no warning.
-	if crds, _ := crdschema.Read(ctx, s.read.Kube.Discovery().RESTClient()); crds.Cause != "" {
+	switch crds, _ := crdschema.Read(ctx, s.read.Kube.Discovery().RESTClient()); {
+	case crds.IsOutdated: // The agents may be as old as the CRD.
+		s.outage = advice.Advice{
+			Cause: "no agent of this plugin's release prepares a device, because " + crds.Cause,
+			Fix:   "use the plugin of the driver's release; if this is that plugin, " + crdschema.Repair,
+		}
+	case crds.Cause != "":
 		s.outage = advice.Advice{Cause: "no agent prepares a device, because " + crds.Cause, Fix: crdschema.Repair}
 	}
 	if removal := s.read.Removal(ctx); !removal.IsEmpty() {

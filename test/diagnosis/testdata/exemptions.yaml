@@ -10,7 +10,7 @@
   reasons: [Starting, Restoring, Discovering, Configuring, Pending]
 - because: These concern a Service, a policy or a node, and keep no device from a pod.
   reasons: [InvalidNetworkService, NoPodOnNetwork, FailedToUpdateEndpointSlices, ForeignEndpointSlices, PolicyNotEnforced,
-    PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, OutdatedCRD, PartFailed, CardInUse,
+    PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, PartFailed, CardInUse,
     ForeignMount, NetRawOnNodeNIC]
 - because: These say that a pod can forge frames, and stop none. The tests of package antispoof cause them.
   reasons: [SpoofingPossible, NoEgressHook, XDPAllowed, NotEthernet, OlderPod, OlderRules, ReceivesOthersFrames, UncheckedAddresses,
@@ -39,7 +39,8 @@
 - because: >-
     These need another API server, other CRDs or permissions, or agents in pods, which the rows' shared cluster lacks.
     The diagnosis quotes the config's Ready condition, or its absence, as in the rows "NRI is off" and "no agent".
-  reasons: [UnsupportedKubernetes, ForeignCRD, LastConfig, PublicationFailed, WriteFailed, AgentGone, AgentFailed]
+  reasons: [UnsupportedKubernetes, ForeignCRD, OutdatedCRD, LastConfig, PublicationFailed, WriteFailed, AgentGone,
+    AgentFailed]
 - because: >-
     The agent refuses the claim with the operator's finding, as in the rows "the network overlaps another" and "the node
     has no prefix".

@@ -182,7 +182,7 @@ func (m *Manager) newManager(components []Component) (manager.Manager, error) {
 	if err != nil {
 		return nil, err
 	}
-	restConfig := m.CRDs.RestrictWrites(m.restConfig)
+	restConfig := rest.CopyConfig(m.restConfig)
 	restConfig.QPS = float32(m.settings.QPS)
 	restConfig.Burst = m.settings.Burst
 	restConfig.RateLimiter = nil

@@ -63,7 +63,7 @@ func check(spec, patch []byte) error {
 	if err != nil {
 		return err
 	}
-	// Under the CRDs of the previous release, the groups read as unset. That must not lift a restriction.
+	// A group only adds, so that each node keeps the restrictions of the common spec.
 	for i, pool := range common.Pools {
 		pool.Attributes = result.Pools[i].Attributes
 		if !equality.Semantic.DeepEqual(pool, result.Pools[i]) {

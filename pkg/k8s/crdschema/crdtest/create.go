@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
+// Package crdtest gives tests custom resources as an API server would store them.
 package crdtest
 
 import (

@@ -149,9 +149,8 @@ type Controller struct {
 	tooOld  *nodestatus.Problem
 	// kubernetes is the API server's version, once it is known.
 	kubernetes atomic.Pointer[version.Version]
-	// foreign is set while the CRDs are not usable. outdated is set while they lack only newer fields.
-	foreign  *nodestatus.Problem
-	outdated *nodestatus.Problem
+	// unusableCRD is set while the CRDs are foreign or outdated.
+	unusableCRD *nodestatus.Problem
 	// invalid is set if config is invalid. restart is set if a change in config needs a restart of the agent.
 	invalid *nodestatus.Problem
 	restart *nodestatus.Problem
@@ -277,30 +276,25 @@ func (c *Controller) checkKubernetes(ctx context.Context) *nodestatus.Problem {
 // Kubernetes returns the API server's version, or nil if it has not answered yet. Any goroutine may call it.
 func (c *Controller) Kubernetes() *version.Version { return c.kubernetes.Load() }
 
-// followCRDs reports outdated and unusable CRDs. With unusable ones no node config arrives, so it starts a session for
-// the running pods.
+// followCRDs reports unusable CRDs. No node config arrives then, so it starts a session for the running pods.
 func (c *Controller) followCRDs(ctx context.Context, watch *statedb.WatchSet) {
 	state, changed := c.CRDs.State()
 	watch.Add(changed)
-	c.outdated = c.warnOnce(c.outdated, nodestatus.ReasonOutdatedCRD, state.Outdated)
-	earlier := c.foreign
-	c.foreign = c.warnOnce(earlier, nodestatus.ReasonForeignCRD, state.Problem)
-	if c.foreign != nil && c.foreign != earlier {
-		c.startFromLast("the CRDs are not usable")
-		if c.session == nil {
-			c.serveExisting(ctx, v2alpha1.DefaultDriverName)
-		}
+	if state.Problem == "" {
+		c.unusableCRD = nil
+		return
 	}
-}
-
-// warnOnce returns the problem that has the message, or nil if that is empty. A new message causes a Node event.
-func (c *Controller) warnOnce(earlier *nodestatus.Problem, reason, message string) *nodestatus.Problem {
-	switch {
-	case message == "":
-		return nil
-	case earlier != nil && earlier.Message == message:
-		return earlier
+	if c.unusableCRD != nil && c.unusableCRD.Message == state.Problem {
+		return
 	}
-	c.Events.WarnNode(reason, message)
-	return &nodestatus.Problem{Reason: reason, Message: message}
+	reason := nodestatus.ReasonForeignCRD
+	if state.IsOutdated {
+		reason = nodestatus.ReasonOutdatedCRD
+	}
+	c.unusableCRD = &nodestatus.Problem{Reason: reason, Message: state.Problem}
+	c.Events.WarnNode(reason, state.Problem)
+	c.startFromLast("the CRDs are not usable")
+	if c.session == nil {
+		c.serveExisting(ctx, v2alpha1.DefaultDriverName)
+	}
 }

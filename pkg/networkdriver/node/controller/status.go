@@ -40,7 +40,7 @@ func (c *Controller) report(watch *statedb.WatchSet, health cell.Health) {
 	for _, f := range failures {
 		v.AddFailedJob(f.Name, f.Err)
 	}
-	for _, p := range []*nodestatus.Problem{c.tooOld, c.invalid, c.foreign} {
+	for _, p := range []*nodestatus.Problem{c.tooOld, c.invalid, c.unusableCRD} {
 		if p != nil {
 			v.NotReady = append([]nodestatus.Problem{*p}, v.NotReady...)
 		}
@@ -48,7 +48,7 @@ func (c *Controller) report(watch *statedb.WatchSet, health cell.Health) {
 	if c.waiting != nil && c.session == nil {
 		v.NotReady = append(v.NotReady, *c.waiting)
 	}
-	for _, p := range []*nodestatus.Problem{c.restart, c.last, c.outdated} {
+	for _, p := range []*nodestatus.Problem{c.restart, c.last} {
 		if p != nil {
 			v.Degraded = append(v.Degraded, *p)
 		}
@@ -116,12 +116,7 @@ func (c *Controller) report(watch *statedb.WatchSet, health cell.Health) {
 	watch.Add(subnetsChanged)
 	status.Routing = routing
 	watch.Add(c.interfaces.AddTo(&status, c.Logger, c.SysfsPath))
-	// The writer would otherwise take the fields that older CRDs drop for someone else's change.
-	wanted := &v2alpha1.CiliumNetworkDriverNodeConfig{Status: status}
-	if _, err := c.CRDs.Omit(v2alpha1.NodeConfigKind, wanted); err != nil {
-		c.Logger.Warn("Cannot adapt the node's status to the installed CRDs", "error", err)
-	}
-	c.Statuses.Update(c.config, wanted.Status)
+	c.Statuses.Update(c.config, status)
 }
 
 // view collects the session's state for the node config's status. It adds the channels that signal a change to the

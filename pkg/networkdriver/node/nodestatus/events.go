@@ -131,6 +131,9 @@ func (e *Events) ConditionChanged(config *v2alpha1.CiliumNetworkDriverNodeConfig
 // ReasonForeignCRD is the reason of the Node event about a NodeConfig CRD that is not this driver's.
 const ReasonForeignCRD = "ForeignCRD"
 
+// ReasonOutdatedCRD is the reason of the Node event about a CRD of this driver that lacks a field of this release.
+const ReasonOutdatedCRD = "OutdatedCRD"
+
 // WarnNode records an event on the Node. Like kubelet, it uses the node's name as the UID.
 func (e *Events) WarnNode(reason, message string) {
 	e.warn(&corev1.ObjectReference{Kind: "Node", Name: e.node, UID: kubetypes.UID(e.node)}, reason, message)

@@ -46,7 +46,6 @@ const (
 	ReasonAsConfigured     = "AsConfigured"
 	ReasonInProgress       = problem.ReasonInProgress
 	ReasonRestartRequired  = problem.ReasonRestartRequired
-	ReasonOutdatedCRD      = "OutdatedCRD"
 	ReasonConfigNotMet     = problem.ReasonConfigNotMet
 	ReasonPoolConflict     = problem.ReasonPoolConflict
 	ReasonNotRepresentable = "NotRepresentable"

@@ -215,10 +215,6 @@ func (r *reconciler) convertAll(
 		if errors.Is(n.err, errWaiting) && time.Now().After(r.pausedUntil[n.key.Namespace]) && spent.allow(n) {
 			n.convert(options)
 		}
-		if err := n.omitNewerFields(r.crds); err != nil {
-			n.forms = nil
-			n.err = err
-		}
 	}
 	return nads
 }
@@ -241,28 +237,6 @@ func (n *nad) convert(options convert.Options) {
 	if d.Sliced != nil {
 		n.forms = append(n.forms, d.Sliced)
 	}
-}
-
-// omitNewerFields reduces the NAD's networks to what an outdated CRD stores. After the CRD is upgraded, a new reconciler
-// converts the NAD again.
-func (n *nad) omitNewerFields(crds CRDs) error {
-	for i, d := range n.forms {
-		if d.Network == nil {
-			continue
-		}
-		wanted := &network{Spec: *d.Network}
-		omitted, err := crds.Omit(v2alpha1.NetworkKind, wanted)
-		if err != nil {
-			return fmt.Errorf("compare its network with the CRD: %w", err)
-		}
-		for _, path := range omitted {
-			d = new(*d) // The memos know a form by its address.
-			n.forms[i] = d
-			d.Network = &wanted.Spec
-			d.Notes = append(slices.Clip(d.Notes), "its network lacks "+path+" until the driver's CRDs are upgraded")
-		}
-	}
-	return nil
 }
 
 // mayUseClasses reports whether the classes of a template are published for the NAD.

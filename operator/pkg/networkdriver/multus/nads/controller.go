@@ -23,7 +23,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/workqueue"
@@ -58,14 +57,8 @@ type Settings struct {
 	Policies bool
 }
 
-// CRDs knows which fields the cluster's CRDs cannot store.
-type CRDs interface {
-	// Omit removes the fields that a write would omit, and returns their paths.
-	Omit(kind string, object runtime.Object) ([]string, error)
-}
-
 // Component returns the controller, which waits until the cluster has the CRD of NADs and lets it list its inputs.
-func Component(settings Settings, crds CRDs, restConfig *rest.Config) runner.Component {
+func Component(settings Settings, restConfig *rest.Config) runner.Component {
 	return runner.Component{
 		Name: "definitions",
 		Needs: func(ctx context.Context) error {
@@ -86,12 +79,12 @@ func Component(settings Settings, crds CRDs, restConfig *rest.Config) runner.Com
 			} else if err != nil {
 				return err
 			}
-			return setup(mgr, ofTerm, crds)
+			return setup(mgr, ofTerm)
 		},
 	}
 }
 
-func setup(shared manager.Manager, settings Settings, crds CRDs) error {
+func setup(shared manager.Manager, settings Settings) error {
 	mgr, err := runner.Selecting(shared, cache.Options{
 		DefaultTransform: cache.TransformStripManagedFields(),
 		ByObject: map[client.Object]cache.ByObject{
@@ -107,7 +100,7 @@ func setup(shared manager.Manager, settings Settings, crds CRDs) error {
 	r := &reconciler{
 		Settings: settings, cache: mgr.GetCache(), nodeConfigs: shared.GetCache(),
 		api:    listOnly{mgr.GetAPIReader(), mgr.GetScheme()},
-		writer: mgr.GetClient(), dryRunner: client.NewDryRunClient(mgr.GetClient()), crds: crds,
+		writer: mgr.GetClient(), dryRunner: client.NewDryRunClient(mgr.GetClient()),
 		reporter: reporter{events: mgr.GetEventRecorder("cilium-operator")}, rejected: map[client.ObjectKey]rejection{},
 		recentTemplates: recent{}, recentNetworks: recent{}, pausedUntil: map[string]time.Time{},
 	}

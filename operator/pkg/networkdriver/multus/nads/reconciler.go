@@ -28,7 +28,6 @@ type reconciler struct {
 	cache, nodeConfigs, api client.Reader
 	writer, dryRunner       client.Writer
 	reporter                reporter
-	crds                    CRDs
 
 	recentTemplates, recentNetworks recent
 	// pausedUntil is keyed by namespace.

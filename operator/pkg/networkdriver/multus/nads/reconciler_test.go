@@ -23,7 +23,6 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
-	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/convert"
 	"github.com/cilium/networkdriver/pkg/multus/manifest"
@@ -57,7 +56,7 @@ func newFixture(t *testing.T, policies bool) *fixture {
 	f.reconciler = &reconciler{
 		Settings: Settings{Namespaces: labels.Everything(), Isolation: true, Policies: policies},
 		cache:    f, api: f, nodeConfigs: noNodes{}, writer: f, dryRunner: client.NewDryRunClient(f),
-		reporter: reporter{events: f}, rejected: map[client.ObjectKey]rejection{}, crds: &crdschema.Watcher{},
+		reporter: reporter{events: f}, rejected: map[client.ObjectKey]rejection{},
 		recentTemplates: recent{}, recentNetworks: recent{}, pausedUntil: map[string]time.Time{},
 	}
 	for _, name := range []string{"default", "red", "blue"} {

@@ -15,7 +15,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
-	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/convert"
 )
@@ -43,7 +42,7 @@ func BenchmarkFirstPass(b *testing.B) {
 			}
 			pass := func(count int) time.Duration {
 				start := time.Now()
-				r := &reconciler{crds: &crdschema.Watcher{}}
+				r := &reconciler{}
 				c := &cluster{nads: r.convertAll(objects[:count], tenants, convert.Options{}), memos: &r.memos}
 				newPlan(r.Settings, c, map[client.ObjectKey]error{}, passLimits{paused: sets.New[string]()})
 				return time.Since(start)

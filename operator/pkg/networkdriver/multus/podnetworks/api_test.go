@@ -229,5 +229,4 @@ func TestAPIMultusAnnotations(t *testing.T) {
 
 	stop()
 	t.Run("secret path", c.testOutageHidesPath)
-	t.Run("outdated CRDs", c.testOutdatedCRDs)
 }

@@ -170,7 +170,7 @@ func newOperator(p params) (*operator, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--network-driver-nad-namespaces: %w", err)
 		}
-		o.Controllers.Add(nads.Component(settings, &o.Controllers.CRDs, p.RESTConfig))
+		o.Controllers.Add(nads.Component(settings, p.RESTConfig))
 	}
 	p.Jobs.Add(job.OneShot("multus-annotations", panics.Guard(o.run)))
 	return o, errors.Join(clientscheme.AddToScheme(o.scheme), v2alpha1.AddToScheme(o.scheme))
