@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-// Package compat checks that the current code reads what a release stored, and that it writes the same bytes, so that
-// both an upgrade and a rollback are safe. The samples are in api/released/VERSION/stored. tools/compat checks the
+// Package compat checks that the current code reads what a release stored, and that it writes the same bytes or migrates
+// all of them, so that an upgrade loses nothing. The samples are in api/released/VERSION/stored. tools/compat checks the
 // names that users depend on.
 package compat
 
@@ -25,8 +25,8 @@ const (
 	claimUID   = "0c9a1f4e-6f0b-4c1d-8a52-7d3e9b2c4f60"
 
 	unreadable = "The current code cannot read a file that a release stored. Keep the released JSON tags and file names."
-	different  = "The current code stores other data than the release did for the same input, so an upgrade loses data " +
-		"or a rollback fails. Keep the released JSON tags, and omit a new field when it is empty."
+	different  = "The current code stores other data than the release did for the same input, so an upgrade loses data. " +
+		"Keep the released JSON tags, and omit a new field when it is empty."
 )
 
 var logger = slog.New(slog.DiscardHandler)

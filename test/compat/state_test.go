@@ -5,6 +5,7 @@ package compat
 
 import (
 	"encoding/json"
+	"maps"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -69,6 +70,26 @@ func TestJournalEntry(t *testing.T) {
 		j := openJournal(t)
 		require.NoError(t, j.Save(entry.Row(restored), entry.Committed))
 		s.requireSame(t, read(t, j.Dir, s.name()))
+	})
+}
+
+// Release 0.13.0 has kept a part of a lease in a file beside the entry.
+func TestJournalLeaseFile(t *testing.T) {
+	eachSample(t, "journal/*.lease", func(t *testing.T, s sample) {
+		entryPath := strings.TrimSuffix(s.path, ".lease") + ".json"
+		entry := sample{entryPath, read(t, entryPath)}
+		j := openJournal(t, s, entry)
+		require.NoFileExists(t, filepath.Join(j.Dir, s.name()))
+
+		var file, want map[string]any
+		require.NoError(t, json.Unmarshal(s.data, &file))
+		require.NoError(t, json.Unmarshal(entry.data, &want))
+		delete(file, "for")
+		joined := want["config"].(map[string]any)["joined"].(map[string]any)
+		maps.Copy(joined["lease"].(map[string]any), file)
+		merged, err := json.Marshal(want)
+		require.NoError(t, err)
+		require.JSONEq(t, string(merged), string(read(t, j.Dir, entry.name())), different)
 	})
 }
 

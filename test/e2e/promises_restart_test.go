@@ -84,7 +84,7 @@ func (s *promiseSite) loseJournal() {
 	pid := pidOf(containerOf(s.agentPods()[s.node.Name()]))
 	s.onNode(s.node, "kill -STOP "+pid+`
 find /run/cilium/networkdriver /run/cilium-network-driver -maxdepth 1 \
-  \( -name '*.json' -o -name '*.lease' -o -name id \) -delete`)
+  \( -name '*.json' -o -name id \) -delete`)
 	s.killAgentPod()
 	s.stopMember(s.mustStartWitness())
 }

@@ -25,20 +25,16 @@ type Lease struct {
 	// Hostname is the name that the server got with the last request, if the network sends one. A restarted agent may
 	// have to renew the lease before it can read the pod.
 	Hostname string `json:"hostname,omitempty"`
-
-	// The fields below are not in a journal entry, because release 0.12.0 refuses an unknown field there. The journal
-	// has a separate file for them.
-
 	// ByMAC is true if the server is known to identify the client by its MAC address alone.
-	ByMAC bool `json:"-"`
+	ByMAC bool `json:"byMAC,omitempty"`
 	// Router is the next hop for packets from the address, or zero.
-	Router netip.Addr `json:"-"`
+	Router netip.Addr `json:"router,omitzero"`
 	// DNSServers are those that the server offers.
-	DNSServers []netip.Addr `json:"-"`
+	DNSServers []netip.Addr `json:"dnsServers,omitempty"`
 	// NotApplied explains a part of the server's reply without which the pod loses traffic, or is empty.
-	NotApplied string `json:"-"`
+	NotApplied string `json:"notApplied,omitempty"`
 	// IsUnused is true from the time that Prepare gets the lease until a sandbox has it.
-	IsUnused bool `json:"-"`
+	IsUnused bool `json:"unused,omitempty"`
 }
 
 // SameAddressing reports whether both leases exist and give a pod the same address and routes.

@@ -29,7 +29,7 @@ import (
 // Cilium's cleanup deletes /run/cilium, which contains the journal's default directory. The journal therefore keeps
 // each file in three places: in Dir, in Backup and in memory.
 //
-// Dir is authoritative as long as it has the ID file, because older agents write only there. Without that file, Dir was
+// Dir is authoritative as long as it has the ID file, because a write to Backup may fail. Without that file, Dir was
 // deleted, and Open restores it from Backup.
 
 // write replaces a file of Dir and its backup. The caller must hold j.mu.
@@ -73,7 +73,7 @@ func (j *Journal) remember(name string, data []byte) {
 
 // loadFiles restores Dir if it was deleted, and reads its files into memory. The caller must hold j.mu.
 //
-// A restored journal gets a new ID. The backup is outdated if an older agent ran last, and only a new ID lets the
+// A restored journal gets a new ID. The backup may have missed a write, and only a new ID lets the
 // records in the claims correct the restored journal.
 func (j *Journal) loadFiles() error {
 	if j.needsBackup() {

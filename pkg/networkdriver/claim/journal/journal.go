@@ -131,7 +131,7 @@ func (j *Journal) Open() error {
 		}
 		entries = append(entries, e)
 	}
-	if err := j.loadLeases(entries); err != nil {
+	if err := j.migrateLeaseFiles(entries); err != nil {
 		return fmt.Errorf("open the journal: %w", err)
 	}
 	txn := j.DB.WriteTxn(j.Table)
@@ -237,11 +237,7 @@ func (j *Journal) saveAs(driver, node string, row *tables.DRAAllocation, committ
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	crashpoint.Here(crashpoint.JournalBefore)
-	err = j.saveLease(e)
-	if err == nil {
-		err = j.write(j.path(e.Name), data)
-	}
-	if err != nil {
+	if err := j.write(j.path(e.Name), data); err != nil {
 		j.hasFailedWrite = true
 		return problem.Errorf("write journal entry %s, which is needed to restore the device after an agent restart: %w",
 			j.path(e.Name), err).Fix("make sure that there is space and that %s can be written", j.Dir)
@@ -293,7 +289,7 @@ func (j *Journal) Remove(row *tables.DRAAllocation) error {
 	if !found || e.ClaimUID != row.ClaimUID {
 		return nil
 	}
-	if err := errors.Join(j.removeLease(e.Name), j.remove(j.path(e.Name))); err != nil {
+	if err := j.remove(j.path(e.Name)); err != nil {
 		return fmt.Errorf("remove journal entry %s of a released device: %w", j.path(e.Name), err)
 	}
 	return j.delete(e)

@@ -4,8 +4,8 @@
 package journal
 
 import (
-	"bytes"
 	"encoding/json"
+	"fmt"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -15,18 +15,17 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 )
 
-// leaseSuffix ends the name of a file that has the rest of an entry's DHCP lease. Release 0.12.0 ignores that file, and
-// may replace the entry after a rollback. The file therefore counts only for the claim, boot and lease that it names.
+// leaseSuffix ends the name of a file in which release 0.13.0 has kept a part of an entry's DHCP lease.
 const leaseSuffix = ".lease"
 
-// leaseFile may get further fields, because its readers ignore those that they do not know.
+// leaseFile is the content of such a file. It counts only for the claim, boot and lease that it names.
 type leaseFile struct {
 	For        leaseID      `json:"for"`
-	ByMAC      bool         `json:"byMAC,omitempty"`
-	Router     netip.Addr   `json:"router,omitzero"`
-	DNSServers []netip.Addr `json:"dnsServers,omitempty"`
-	NotApplied string       `json:"notApplied,omitempty"`
-	IsUnused   bool         `json:"unused,omitempty"`
+	ByMAC      bool         `json:"byMAC"`
+	Router     netip.Addr   `json:"router"`
+	DNSServers []netip.Addr `json:"dnsServers"`
+	NotApplied string       `json:"notApplied"`
+	IsUnused   bool         `json:"unused"`
 }
 
 // leaseID identifies one reply of a server, because each renewal has a later end.
@@ -44,33 +43,10 @@ func leaseIDOf(e *Entry) leaseID {
 	return leaseID{e.ClaimUID, e.BootID, lease.Address, lease.Server, lease.Expires.UTC()}
 }
 
-// saveLease makes the lease file agree with the entry. The caller must hold j.mu.
-func (j *Journal) saveLease(e *Entry) error {
-	lease := e.Config.Lease()
-	if lease == nil {
-		return j.removeLease(e.Name)
-	}
-	data, err := json.Marshal(leaseFile{
-		For: leaseIDOf(e), ByMAC: lease.ByMAC, Router: lease.Router, DNSServers: lease.DNSServers,
-		NotApplied: lease.NotApplied, IsUnused: lease.IsUnused,
-	})
-	if err != nil || bytes.Equal(data, j.files[e.Name+leaseSuffix]) {
-		return err
-	}
-	return j.write(filepath.Join(j.Dir, e.Name+leaseSuffix), data)
-}
-
-// removeLease removes the device's lease file, if it has one. The caller must hold j.mu.
-func (j *Journal) removeLease(device string) error {
-	if _, exists := j.files[device+leaseSuffix]; !exists {
-		return nil
-	}
-	return j.remove(filepath.Join(j.Dir, device+leaseSuffix))
-}
-
-// loadLeases completes the leases of entries that were just read, and removes the files that belong to none of them. A
-// lease works without its file, and the next renewal brings the rest. The caller must hold j.mu.
-func (j *Journal) loadLeases(entries []*Entry) error {
+// migrateLeaseFiles moves the content of each lease file into its entry, which was just read. It removes a file only
+// after it has written the entry, so the next start repeats a migration that was interrupted. It also removes the files
+// that belong to no entry. The caller must hold j.mu.
+func (j *Journal) migrateLeaseFiles(entries []*Entry) error {
 	for name, data := range j.files {
 		device, isLeaseFile := strings.CutSuffix(name, leaseSuffix)
 		if !isLeaseFile {
@@ -78,16 +54,23 @@ func (j *Journal) loadLeases(entries []*Entry) error {
 		}
 		i := slices.IndexFunc(entries, func(e *Entry) bool { return e.Name == device })
 		if i >= 0 && completeLease(entries[i], data) {
-			continue
+			complete, err := json.Marshal(entries[i])
+			if err == nil {
+				err = j.write(j.path(device), complete)
+			}
+			if err != nil {
+				return fmt.Errorf("move %s into its entry: %w", name, err)
+			}
 		}
-		if err := j.removeLease(device); err != nil {
+		if err := j.remove(filepath.Join(j.Dir, name)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// completeLease reports whether the file is readable and belongs to the entry's lease.
+// completeLease copies a file's fields into the entry's lease. It returns false if the file is unreadable, or belongs
+// to another lease.
 func completeLease(e *Entry, data []byte) bool {
 	var file leaseFile
 	lease := e.Config.Lease()

@@ -37,18 +37,57 @@ func TestLeaseSurvivesARestartWhole(t *testing.T) {
 	require.NoError(t, open(t, dir, "boot", log).Save(leased(), true))
 	j := open(t, dir, "boot", log)
 	require.Equal(t, leased().Config.Lease(), j.Entries()[0].Config.Lease())
-
-	golden, err := os.ReadFile("testdata/a.lease")
-	require.NoError(t, err)
-	written, err := os.ReadFile(filepath.Join(dir, "a.lease"))
-	require.NoError(t, err)
-	require.JSONEq(t, string(golden), string(written), "the stored format has changed")
-
-	require.NoError(t, j.Remove(leased()))
-	require.NoFileExists(t, filepath.Join(dir, "a.lease"))
 }
 
-// After a rollback, the earlier release changes entries and leaves the lease files alone.
+// asReleased returns a journal in which release 0.13.0 has saved the row of [leased].
+func asReleased(t *testing.T) (dir string) {
+	dir = filepath.Join(t.TempDir(), "journal")
+	saved := leased()
+	lease := saved.Config.Lease()
+	*lease = types.Lease{Address: lease.Address, Server: lease.Server, Expires: lease.Expires}
+	require.NoError(t, open(t, dir, "boot", slog.New(slog.DiscardHandler)).Save(saved, true))
+	addLeaseFile(t, dir)
+	return dir
+}
+
+// addLeaseFile writes the file that release 0.13.0 has kept for the row of [leased].
+func addLeaseFile(t *testing.T, dir string) {
+	released, err := os.ReadFile("testdata/a.lease")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "a.lease"), released, 0o600))
+}
+
+func requireMigrated(t *testing.T, dir string) {
+	t.Helper()
+	for _, start := range []string{"the first start", "a start without the file"} {
+		entry := open(t, dir, "boot", slog.New(slog.DiscardHandler)).Entries()[0]
+		require.Equal(t, leased().Config.Lease(), entry.Config.Lease(), start)
+		require.NoFileExists(t, filepath.Join(dir, "a.lease"))
+	}
+}
+
+func TestLeaseFileMovesIntoItsEntry(t *testing.T) {
+	dir := asReleased(t)
+	requireMigrated(t, dir)
+
+	t.Log("The agent is killed after it has written the entry, and before it has removed the file.")
+	addLeaseFile(t, dir)
+	requireMigrated(t, dir)
+}
+
+func TestLeaseFileStaysUntilItsEntryIsWritten(t *testing.T) {
+	dir := asReleased(t)
+	obstacle := filepath.Join(dir, ".a.json.tmp") // A directory in place of the temporary file fails the write.
+	require.NoError(t, os.MkdirAll(filepath.Join(obstacle, "content"), 0o700))
+	params := open(t, filepath.Join(t.TempDir(), "other"), "boot", slog.New(slog.DiscardHandler)).Params
+	params.Dir = dir
+	require.ErrorContains(t, New(params).Open(), "move a.lease into its entry")
+
+	require.NoError(t, os.RemoveAll(obstacle))
+	requireMigrated(t, dir)
+}
+
+// Release 0.13.0 has written the lease file first, so it may have been killed before it wrote the entry.
 func TestLeaseFileOfAnotherLeaseIsDiscarded(t *testing.T) {
 	for name, change := range map[string]func(*Journal, *tables.DRAAllocation){
 		"another claim": func(_ *Journal, r *tables.DRAAllocation) { r.ClaimUID = "other" },
@@ -60,11 +99,10 @@ func TestLeaseFileOfAnotherLeaseIsDiscarded(t *testing.T) {
 		log := slog.New(slog.DiscardHandler)
 		j := open(t, dir, "boot", log)
 		changed := leased()
+		changed.Config.Lease().DNSServers = nil
 		change(j, changed)
 		require.NoError(t, j.Save(changed, true))
-		stale, err := os.ReadFile("testdata/a.lease")
-		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(filepath.Join(dir, "a.lease"), stale, 0o600))
+		addLeaseFile(t, dir)
 
 		entry := open(t, dir, j.BootID, log).Entries()[0]
 		require.Empty(t, entry.Quarantine, name)

@@ -33,8 +33,7 @@ const (
 // reason for the wait, and with "" when the reason is gone. A killed process that is stuck in the kernel counts as
 // gone, but is reported until it exits. The lock is held until unlock is called or the process exits.
 //
-// Lock takes the locks of both directories: older agents know only the lock in Dir, and Cilium's cleanup deletes that
-// directory.
+// Lock takes the locks of both directories, because an agent may have no Backup, and Cilium's cleanup deletes Dir.
 func (j *Journal) Lock(ctx context.Context, report func(problem string)) (unlock func(), err error) {
 	f, err := openLock(j.Dir)
 	if err != nil {
