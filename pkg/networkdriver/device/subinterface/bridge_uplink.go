@@ -21,8 +21,8 @@ import (
 )
 
 // lastUplinks remembers an uplink of each bridge that has pods, because the kernel does not distinguish a bridge that
-// has lost its last uplink from a private one. Each bridge has a file with the uplink's name. The ports' journal
-// entries cannot hold it, because the previous release refuses an unknown field there.
+// has lost its last uplink from a private one. Each bridge has a file with the uplink's name. That name is not in a
+// port's journal entry, because a health check can find it at any time, and the bridge's later ports need it too.
 type lastUplinks struct {
 	// dir has the files. If it is empty, a restart of the agent forgets the uplinks.
 	dir string

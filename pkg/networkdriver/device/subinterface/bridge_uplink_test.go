@@ -41,3 +41,19 @@ func TestBridgeLosesItsLastUplink(t *testing.T) {
 	h.ip("link del up0")
 	require.Contains(t, h.health(private), lost, "the uplink has joined after the pod")
 }
+
+// The type is unexported, so its compatibility test is here and not in test/compat.
+func TestCompatUplinkFile(t *testing.T) {
+	dirs, err := filepath.Glob("../../../../api/released/*/stored/" + UplinksDir)
+	require.NoError(t, err)
+	require.NotEmpty(t, dirs)
+	for _, released := range dirs {
+		stored, err := os.ReadFile(filepath.Join(released, "bridge-br0"))
+		require.NoError(t, err)
+		uplinks := lastUplinks{dir: t.TempDir()}
+		require.NoError(t, os.WriteFile(filepath.Join(uplinks.dir, "bridge-br0"), stored, 0o600))
+		name, err := uplinks.get("bridge-br0")
+		require.NoError(t, err)
+		require.Equal(t, "up0", name)
+	}
+}
