@@ -209,7 +209,7 @@ func (s *session) buildAddresses() addressing {
 		resolver: resolver, leases: dhcp.Step{Servers: servers},
 		reporter: dad.Reporter{Logger: s.log, Probes: prober, Events: a.Events},
 		preventer: &dad.Preventer{
-			Probes: prober, Networks: resolver, Leased: dhcp.Step{Servers: servers}, Events: a.Events,
+			Probes: prober, Leased: dhcp.Step{Servers: servers}, Events: a.Events,
 			Allocated: ipam.Replacer{Allocator: s.IPAM.Allocator, Resolver: resolver, Governing: s.Governing},
 		},
 	}

@@ -439,7 +439,7 @@ func (w *simNode) dependencies() executor.Dependencies {
 		Links: w, Devices: w, Journal: w, Addresses: w, Status: w.writer, Claims: w.writer, Gate: w,
 		Metadata: simMetadata{w}, Events: w, Clock: executor.SystemClock{},
 		AddressSteps: []executor.AddressStep{leases, &dad.Preventer{
-			Probes: w, Networks: w.resolver,
+			Probes:    w,
 			Allocated: ipam.Replacer{Allocator: w.allocator.Allocator, Resolver: w.resolver, Governing: fakenode.OwnPool},
 			Leased:    leases, Events: w,
 		}},

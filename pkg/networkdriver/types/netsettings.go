@@ -18,7 +18,6 @@ type (
 	AdvertisedRoute   = netsettings.AdvertisedRoute
 	Bandwidth         = netsettings.Bandwidth
 	Family            = netsettings.Family
-	FirstProbe        = netsettings.FirstProbe
 	InterfaceSettings = netsettings.InterfaceSettings
 	Lease             = netsettings.Lease
 	LinkSettings      = netsettings.LinkSettings

@@ -19,15 +19,10 @@ func (c DeviceConfig) ProbesFirst() bool {
 	if c.Joined == nil { // Users share inline addresses on purpose, so a conflict stops no pod.
 		return false
 	}
-	first := c.Joined.FirstProbe
-	vm := c.VirtualMachine()
-	switch {
-	case vm != nil && vm.Target && c.guestMayHaveAddresses():
+	if vm := c.VirtualMachine(); vm != nil && vm.Target && c.guestMayHaveAddresses() {
 		return false
-	case first == nil: // The agent has restarted, and only the network can tell that no probe is due.
-		return true
 	}
-	return !first.Never
+	return c.Joined.Detection != v2alpha1.DetectionReport
 }
 
 // onNetwork returns the addresses, except a lease, of a device that has joined a network.
@@ -54,8 +49,8 @@ func (c DeviceConfig) Requests(address netip.Prefix) bool {
 }
 
 // Detection returns the mode of duplicate address detection for the device. It is Off if the device has no address, and
-// for a silent interface. It is Report for inline addresses, and for a network without a mode, which adds a
-// [FirstProbe].
+// for a silent interface. It is Report for inline addresses, and for a network without a mode, whose pods also
+// probe before they start.
 func (c DeviceConfig) Detection() v2alpha1.DuplicateAddressDetection {
 	if c.Joined == nil && len(c.Addresses) > 0 && !c.Silent && !c.AllocateOnly {
 		return v2alpha1.DetectionReport

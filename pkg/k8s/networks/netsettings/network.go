@@ -57,11 +57,12 @@ type Network struct {
 	Bandwidth Bandwidth `json:"bandwidth,omitzero"`
 	// ReachableFromNode gives the node a path to the addresses of its own subinterface.
 	ReachableFromNode bool `json:"reachableFromNode,omitempty"`
-	// Detection is the mode of duplicate address detection. It is empty for the mode Report and for a network without
-	// a mode, so that earlier releases can read the record.
+	// Detection is the mode of duplicate address detection, or empty for a network without a mode. Releases up to 0.13.0
+	// have also stored the mode Report as empty.
 	Detection v2alpha1.DuplicateAddressDetection `json:"duplicateAddressDetection,omitempty"`
-	// FirstProbe tells those two apart. It is not stored, so it is nil for a device that an earlier agent has prepared.
-	FirstProbe *FirstProbe `json:"-"`
+	// Ranges holds the addresses that an administrator has chosen for pods, in a network without a mode. It is not
+	// stored, so it is nil for a device that an earlier agent has prepared.
+	Ranges *netipx.IPSet `json:"-"`
 	// Addresses are the addresses allocated to the device, with their prefix lengths, at most one for each family.
 	Addresses []netip.Prefix `json:"addresses,omitempty"`
 	// OutsideRanges is true if an address is a static IP that the network would not allocate dynamically.
@@ -125,15 +126,7 @@ type VirtualMachine struct {
 	Inherited bool `json:"inherited,omitempty"`
 }
 
-// FirstProbe says how a pod probes before its containers start, unless the mode is Prevent or Off.
-type FirstProbe struct {
-	// Never is true in the mode Report.
-	Never bool
-	// Ranges holds the addresses that an administrator has chosen for pods. It may be nil.
-	Ranges *netipx.IPSet
-}
-
-// IsInRange reports whether an administrator has chosen the address for pods.
-func (f FirstProbe) IsInRange(addr netip.Addr) bool {
-	return f.Ranges != nil && f.Ranges.Contains(addr)
+// MayBeInRange reports whether an administrator has chosen the address for pods, or that is no longer known.
+func (n *Network) MayBeInRange(addr netip.Addr) bool {
+	return n.Ranges == nil || n.Ranges.Contains(addr)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"go4.org/netipx"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -81,10 +82,10 @@ func Of(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *Network {
 	n.AllowInfrastructure = spec.AllowInfrastructure
 	n.AllowsChosenMAC = spec.AllowChosenMAC
 	n.ForVirtualMachines = spec.AddressOwner == v2alpha1.AddressOwnerVirtualMachine
-	if spec.DuplicateAddressDetection != v2alpha1.DetectionReport {
-		n.Detection = spec.DuplicateAddressDetection
+	n.Detection = spec.DuplicateAddressDetection
+	if n.Detection == "" {
+		n.Ranges = rangesOf(spec)
 	}
-	n.FirstProbe = FirstProbeOf(spec)
 	if len(spec.Subnets) == 0 {
 		n.Derive = deriveConfig(spec)
 	} else {
@@ -93,24 +94,18 @@ func Of(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *Network {
 	return n
 }
 
-// FirstProbeOf returns nil if the stored mode decides by itself.
-func FirstProbeOf(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *FirstProbe {
-	switch mode := spec.DuplicateAddressDetection; {
-	case mode != "" && mode != v2alpha1.DetectionReport:
-		return nil
-	case mode == v2alpha1.DetectionReport:
-		return &FirstProbe{Never: true}
-	}
+// rangesOf returns the addresses of all ranges and static ranges. The result is never nil.
+func rangesOf(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *netipx.IPSet {
 	var ranges []string
 	for _, subnet := range spec.Subnets {
 		for _, r := range slices.Concat(subnet.Ranges, subnet.StaticRanges) {
 			ranges = append(ranges, r.From+"-"+r.To)
 		}
 	}
-	return &FirstProbe{Ranges: ipspec.ValidSet(ranges)}
+	return ipspec.ValidSet(ranges)
 }
 
-// linkSettings returns nil if the network sets no link settings, so that older agents can read the device's record.
+// linkSettings returns nil if the network sets no link settings, so that the device's record omits them.
 func linkSettings(i *v2alpha1.NetworkInterface) *LinkSettings {
 	link := LinkSettings{
 		SysctlIPv4: i.SysctlIPv4.Map(), SysctlIPv6: i.SysctlIPv6.Map(),

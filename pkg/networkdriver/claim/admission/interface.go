@@ -92,7 +92,7 @@ func withSubnetsOfRouters(n *types.Network, routes []types.Route) *types.Network
 func withoutAddresses(n *types.Network) *types.Network {
 	member := *n
 	member.Offer = nil
-	member.FirstProbe = nil
+	member.Ranges = nil
 	return &member
 }
 

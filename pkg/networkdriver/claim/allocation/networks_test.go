@@ -222,6 +222,7 @@ func TestRestoreNetwork(t *testing.T) {
 	}{
 		"the same":      {&types.Network{VLAN: 7}, `{"network":"storage"}`, ""},
 		"with routes":   {&types.Network{VLAN: 7, Routes: make([]types.Route, 1)}, `{"network":"storage"}`, ""},
+		"mode Report":   {&types.Network{VLAN: 7, Detection: "Report"}, `{"network":"storage"}`, ""},
 		"another":       {&types.Network{VLAN: 8}, `{"network":"storage"}`, "the record differs from network storage as it is now"},
 		"gone":          {nil, `{"network":"storage"}`, "the record's network cannot be compared: network storage: there is none"},
 		"not asked for": {&types.Network{VLAN: 7}, `{"network":"other"}`, "the record's configuration is not what the claim asks for"},

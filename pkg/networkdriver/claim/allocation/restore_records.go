@@ -279,7 +279,10 @@ func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation, 
 	recorded.Routes = nil
 	recorded.Reservation = nil
 	now.ForVirtualMachines = false
-	now.FirstProbe = nil
+	now.Ranges = nil
+	if recorded.Detection == "" && now.Detection == v2alpha1.DetectionReport { // Records up to 0.13.0 omit this mode.
+		recorded.Detection = now.Detection
+	}
 	recorded.VirtualMachine = nil
 	if strings.HasPrefix(recorded.RailIfName, now.RailIfName+"-") {
 		recorded.RailIfName = now.RailIfName // a further device on the rail

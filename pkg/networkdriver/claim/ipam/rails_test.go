@@ -123,13 +123,13 @@ subnets:
 	}
 	require.Equal(t, &types.Network{
 		VLAN: 5, RailIfName: "a", PolicyRouting: true, Addresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/31")},
-		Routes:     []types.Route{route("10.0.0.0/8", "10.0.0.1", false), route("10.0.0.0/16", "10.0.0.1", true)},
-		FirstProbe: &types.FirstProbe{Ranges: ipspec.ValidSet(nil)},
+		Routes: []types.Route{route("10.0.0.0/8", "10.0.0.1", false), route("10.0.0.0/16", "10.0.0.1", true)},
+		Ranges: ipspec.ValidSet(nil),
 	}, allocateOn(t, found[0]))
 	require.Equal(t, &types.Network{
 		VLAN: 6, RailIfName: "roce1", PolicyRouting: true, Addresses: []netip.Prefix{netip.MustParsePrefix("fd00::9/127")},
-		Routes:     []types.Route{route("fd00::/64", "fd00::8", true)},
-		FirstProbe: &types.FirstProbe{Ranges: ipspec.ValidSet(nil)},
+		Routes: []types.Route{route("fd00::/64", "fd00::8", true)},
+		Ranges: ipspec.ValidSet(nil),
 	}, allocateOn(t, found[1]))
 
 	found[0].Offer.AllowSpare = true

@@ -102,39 +102,20 @@ func TestReplace(t *testing.T) {
 	require.ErrorIs(t, replace(), ErrUnavailable)
 }
 
-// Release 0.2.0 refuses a journal entry with an unknown field.
-func TestModeReportIsNotStored(t *testing.T) {
-	modes := map[v2alpha1.DuplicateAddressDetection]string{"Report": "", "Prevent": "Prevent", "Off": "Off"}
-	for mode, stored := range modes {
-		n := netsettings.Of(&v2alpha1.CiliumNetworkDriverNetworkSpec{DuplicateAddressDetection: mode})
-		require.EqualValues(t, stored, n.Detection)
+func TestModeIsStoredAndRangesAreNot(t *testing.T) {
+	spec := &v2alpha1.CiliumNetworkDriverNetworkSpec{Subnets: []v2alpha1.NetworkSubnet{{
+		CIDR: "10.0.0.0/24", Ranges: []v2alpha1.AddressRange{{From: "10.0.0.10", To: "10.0.0.19"}},
+		StaticRanges: []v2alpha1.AddressRange{{From: "10.0.0.53", To: "10.0.0.53"}},
+	}}}
+	for address, want := range map[string]bool{"10.0.0.1": false, "10.0.0.10": true, "10.0.0.53": true} {
+		require.Equal(t, want, netsettings.Of(spec).MayBeInRange(netip.MustParseAddr(address)), address)
 	}
-}
-
-func TestFirstProbeFollowsTheNetworkAndIsNotStored(t *testing.T) {
-	stored := map[string]bool{}
-	for _, test := range []struct {
-		mode    v2alpha1.DuplicateAddressDetection
-		address string
-		probes  bool
-	}{
-		{"", "10.0.0.1/24", true}, {"Report", "10.0.0.1/24", false},
-		{"", "10.0.0.10/24", true}, {"", "10.0.0.53/24", true}, {"Report", "10.0.0.53/24", false},
+	for mode, want := range map[v2alpha1.DuplicateAddressDetection]string{
+		"": `{}`, v2alpha1.DetectionReport: `{"duplicateAddressDetection":"Report"}`,
 	} {
-		spec := &v2alpha1.CiliumNetworkDriverNetworkSpec{DuplicateAddressDetection: test.mode,
-			Subnets: []v2alpha1.NetworkSubnet{{
-				CIDR: "10.0.0.0/24", Ranges: []v2alpha1.AddressRange{{From: "10.0.0.10", To: "10.0.0.19"}},
-				StaticRanges: []v2alpha1.AddressRange{{From: "10.0.0.53", To: "10.0.0.53"}},
-			}}}
-		config := types.DeviceConfig{Joined: netsettings.Of(spec)}
-		address := netip.MustParsePrefix(test.address)
-		data, err := json.Marshal(config)
+		spec.DuplicateAddressDetection = mode
+		stored, err := json.Marshal(netsettings.Of(spec))
 		require.NoError(t, err)
-		stored[string(data)] = true
-		config.Joined.Addresses = []netip.Prefix{address}
-		require.Equal(t, test.probes, config.ProbesFirst(), test)
-		reader := &fakeReader{networks: map[string]*v2alpha1.CiliumNetworkDriverNetworkSpec{"lan": spec}}
-		require.Equal(t, test.probes, !newResolver(reader).FirstProbe(t.Context(), "lan").Never, test)
+		require.JSONEq(t, want, string(stored))
 	}
-	require.Equal(t, map[string]bool{`{"joined":{}}`: true}, stored)
 }

@@ -12,20 +12,17 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
-	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -101,22 +98,6 @@ func (r *Resolver) Resolve(ctx context.Context, queries []Query) ([]*types.Netwo
 		}
 	}
 	return found, nil
-}
-
-// FirstProbe returns the present [types.FirstProbe] of a prepared device's network. Without an answer, it is that of
-// a network without a mode: the probe is harmless, and a pod must be able to start again after its network was
-// deleted.
-func (r *Resolver) FirstProbe(ctx context.Context, network string) types.FirstProbe {
-	const maxWait = 2 * time.Second // The attach must also work while the API server is down.
-	ctx, cancel := context.WithTimeout(ctx, maxWait)
-	defer cancel()
-	found, err := r.reader.ListNetwork(ctx, network)
-	if err != nil || len(found) != 1 {
-		return types.FirstProbe{}
-	}
-	spec := &found[0].Spec
-	isOff := spec.DuplicateAddressDetection == v2alpha1.DetectionOff
-	return ptr.Deref(netsettings.FirstProbeOf(spec), types.FirstProbe{Never: isOff})
 }
 
 // answer sets found[i] for each query that names the network. It goes on after an error, so that one attempt requests

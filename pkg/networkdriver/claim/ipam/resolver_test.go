@@ -93,8 +93,8 @@ func TestResolve(t *testing.T) {
 	})
 	require.NoError(t, err)
 	for _, n := range found {
-		require.False(t, n.FirstProbe.Never)
-		n.FirstProbe = nil
+		require.NotNil(t, n.Ranges)
+		n.Ranges = nil
 	}
 	storage := &types.Network{VLAN: 7, VLANPriority: 3, VLANProtocol: "802.1ad", MTU: 9000,
 		VF:        types.VFRights{Trust: ptr.To(true), SpoofCheck: ptr.To(false), LinkState: "Auto", MaxTxRate: ptr.To(100)},

@@ -21,7 +21,7 @@ import (
 // withoutMode returns a node whose network has no mode, and has these ranges.
 func withoutMode(addresses []netip.Prefix, ranges ...string) *node {
 	n := newNode("", addresses)
-	n.row.Config.Joined.FirstProbe = &types.FirstProbe{Ranges: ipspec.ValidSet(ranges)}
+	n.row.Config.Joined.Ranges = ipspec.ValidSet(ranges)
 	return n
 }
 
@@ -68,6 +68,7 @@ func TestAddressFromARangeStaysBehindProxyARP(t *testing.T) {
 	const inRange = "192.0.2.0/24"
 	for name, n := range map[string]*node{
 		"retained": withoutMode(taken[:1], inRange), "fixed": withoutMode(taken[:1], inRange).request(taken[0]),
+		"restored without its ranges": newNode("", taken[:1]).request(taken[0]),
 	} {
 		n.answers = func(netip.Addr) bool { return true }
 		require.NoError(t, n.attach(t), name)
@@ -125,9 +126,9 @@ func TestRequestedAddressWaitsForAConclusiveProbe(t *testing.T) {
 	require.ErrorContains(t, n.attach(t), "the claim requests that address")
 	require.Equal(t, Timeouts{brief.Answers, thorough.Carrier, true}, n.timeouts)
 
-	n.row.Config.Joined.FirstProbe = nil // The agent has restarted.
+	n.row.Config.Joined.Ranges = nil // The agent has restarted.
 	require.ErrorContains(t, n.attach(t), "the claim requests that address")
-	n.firstProbe.Never = true
+	n.row.Config.Joined.Detection = v2alpha1.DetectionReport
 	require.NoError(t, n.attach(t), "the network has the mode Report")
 
 	n = withoutMode(free[:1]).request(free[0])
@@ -150,6 +151,6 @@ func TestPodCannotEvadeTheProbe(t *testing.T) {
 	n.row.Config.CNI = &types.CNIConfig{}
 	n.row.Config.Addresses = []types.Address{{Addr: taken[0].Addr(), Bits: taken[0].Bits()}}
 	require.ErrorContains(t, n.attach(t), "the claim requests that address", "it brings its own address")
-	n.row.Config.Joined.FirstProbe.Never = true
+	n.row.Config.Joined.Detection = v2alpha1.DetectionReport
 	require.NoError(t, n.attach(t))
 }

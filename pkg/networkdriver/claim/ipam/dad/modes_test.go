@@ -31,8 +31,7 @@ type node struct {
 
 	probed, events []string
 	timeouts       Timeouts // of the first probe
-	// firstProbe is what the network says now. errReplace fails the replacement of an address.
-	firstProbe types.FirstProbe
+	// errReplace fails the replacement of an address.
 	errReplace error
 }
 
@@ -85,16 +84,15 @@ func (n *node) save(network *types.Network) error {
 	return nil
 }
 
-func (n *node) FirstProbe(context.Context, string) types.FirstProbe { return n.firstProbe }
-
 func (n *node) preventer() *Preventer {
-	return &Preventer{Probes: n, Networks: n, Allocated: n, Events: n}
+	return &Preventer{Probes: n, Allocated: n, Events: n}
 }
 
-// A restored device has no FirstProbe, so its record cannot show that no probe is due.
-func TestRestoredDeviceIsProbedUnlessOff(t *testing.T) {
-	for _, mode := range []v2alpha1.DuplicateAddressDetection{"", v2alpha1.DetectionOff, v2alpha1.DetectionPrevent} {
-		require.Equal(t, mode != v2alpha1.DetectionOff, new(Preventer).Applies(newNode(mode, free).row), mode)
+func TestStoredModeDecidesOnTheFirstProbe(t *testing.T) {
+	for mode, want := range map[v2alpha1.DuplicateAddressDetection]bool{
+		"": true, v2alpha1.DetectionPrevent: true, v2alpha1.DetectionReport: false, v2alpha1.DetectionOff: false,
+	} {
+		require.Equal(t, want, new(Preventer).Applies(newNode(mode, free).row), mode)
 	}
 }
 

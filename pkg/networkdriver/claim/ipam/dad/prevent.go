@@ -25,11 +25,6 @@ const (
 	maxOfOneHost = 8
 )
 
-// Networks reads what the journal does not store.
-type Networks interface {
-	FirstProbe(ctx context.Context, network string) types.FirstProbe
-}
-
 // Events records events on the pod that uses a device.
 type Events interface {
 	// DuplicateAddress reports that another host has an address of the row's device.
@@ -57,7 +52,6 @@ type Leased interface {
 // an address that the pod requests. Any other address is replaced as far as possible, and [Reporter] reports the rest.
 type Preventer struct {
 	Probes    Probes
-	Networks  Networks
 	Allocated Allocated
 	Leased    Leased
 	Events    Events
@@ -76,14 +70,6 @@ func (p *Preventer) Run(ctx context.Context, row *tables.DRAAllocation, save fun
 	a.save = func(network *types.Network) error {
 		a.row = a.row.With(func(r *tables.DRAAllocation) { r.Config.Joined = network })
 		return save(network)
-	}
-	if known := row.Config.Joined.FirstProbe; known != nil {
-		a.first = *known
-	} else if !a.isStrict {
-		a.first = p.Networks.FirstProbe(ctx, row.Config.Network)
-	}
-	if a.first.Never {
-		return nil
 	}
 	for families := []types.Family{types.IPv4, types.IPv6}; len(families) > 0; {
 		unprobed := slices.DeleteFunc(slices.Clone(a.row.Config.InPod().Addresses), func(address netip.Prefix) bool {
@@ -108,7 +94,6 @@ type attempt struct {
 	save func(*types.Network) error
 	// isStrict is true in the mode Prevent.
 	isStrict bool
-	first    types.FirstProbe
 	// rounds counts the calls of probe.
 	rounds          int
 	conflictsByHost map[string]int
@@ -141,7 +126,7 @@ func (a *attempt) replaceAll(ctx context.Context, conflicts []Conflict) (replace
 	for _, c := range conflicts {
 		// Such a host says nothing about an address that an administrator has chosen, and the pod may depend on having
 		// this very one.
-		if !a.isStrict && a.first.IsInRange(c.Address) && answersEveryProbe(ctx, a.Probes, a.row, c) {
+		if !a.isStrict && a.row.Config.Joined.MayBeInRange(c.Address) && answersEveryProbe(ctx, a.Probes, a.row, c) {
 			continue
 		}
 		err := a.replace(ctx, c)

@@ -4,42 +4,29 @@
 package dad
 
 import (
-	"context"
 	"net/netip"
 	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 const proxyAdvice = "seems to answer every probe"
 
-// lan is a cluster whose only network has this mode.
-type lan struct {
-	ipam.Reader
-	mode v2alpha1.DuplicateAddressDetection
-}
-
-func (l lan) ListNetwork(context.Context, string) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
-	return []v2alpha1.CiliumNetworkDriverNetwork{
-		{Spec: v2alpha1.CiliumNetworkDriverNetworkSpec{DuplicateAddressDetection: l.mode}},
-	}, nil
-}
-
 func TestAdviceBehindProxy(t *testing.T) {
 	attachment, router := newSegment(t)
 	start := func(mode string) (*node, error) {
-		n := newNode("", taken[:1]).request(taken[0])
+		n := withoutMode(taken[:1]).request(taken[0])
+		n.row.Config.Joined.Detection = v2alpha1.DuplicateAddressDetection(mode)
 		n.row.Attachment = attachment
 		p := n.preventer()
 		p.Probes = prober
-		p.Networks = ipam.NewResolver(lan{mode: v2alpha1.DuplicateAddressDetection(mode)},
-			func() labels.Set { return nil }, func(_, _ []string) string { return "" })
+		if !p.Applies(n.row) {
+			return n, nil
+		}
 		return n, p.Run(t.Context(), n.row, n.save)
 	}
 	report := func(n *node) string {
