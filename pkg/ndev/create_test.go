@@ -180,7 +180,6 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "TooFewVFs", s.testTooFewVFs)
 	s.scenario(t, "NetworksInFiles", s.testNetworksInFiles)
 	s.scenario(t, "Diff", s.testDiff)
-	s.scenario(t, "InterruptedDelete", s.testInterruptedDelete)
 	s.scenario(t, "Finalizer", s.testFinalizer)
 	s.scenario(t, "Refusals", s.testRefusals)
 	s.scenario(t, "IPvlan", s.testIPvlan)

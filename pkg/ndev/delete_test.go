@@ -4,9 +4,7 @@
 package ndev
 
 import (
-	"context"
 	"fmt"
-	"io"
 	"os"
 	"sync"
 	"testing"
@@ -16,7 +14,6 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -61,18 +58,16 @@ func (s *site) applyEarlier(t *testing.T) {
 func (s *site) testEarlierRelease(t *testing.T) {
 	s.applyEarlier(t)
 	before := s.snapshot(t)
-	require.Contains(t, s.must(t, createLAN), "Kept Network lan.")
-	s.refuses(t, "create lan --macvlan eth1 --dhcp", "exists with other settings")
+	s.refuses(t, createLAN, "exists, and names no device")
 	require.Contains(t, s.must(t, "create b --macvlan eth0 --vlan 7"), "eth0 works")
 	s.must(t, "delete b")
 	require.Equal(t, before, s.snapshot(t))
 
-	s.must(t, "set lan --namespaces red")
-	require.Contains(t, s.snapshot(t), "ResourceClaimTemplate/red/lan")
-	require.NotContains(t, s.snapshot(t), "ResourceClaimTemplate/default/lan")
-	s.must(t, createLAN+" -n red")
-	require.Contains(t, s.must(t, "delete lan"), "The pool macvlan-eth0 stays in its config")
-	require.Equal(t, map[string]string{"ClusterConfig/all-nodes": before["ClusterConfig/all-nodes"]}, s.snapshot(t))
+	require.Contains(t, s.must(t, "set lan --namespaces red"), "Copy the template lan into each new namespace")
+	out := s.must(t, "delete lan")
+	require.Contains(t, out, "the DeviceClass lan.networkdriver.cilium.io and the claim templates named lan may stay")
+	require.Contains(t, out, "The pool macvlan-eth0 stays in its config")
+	require.Len(t, s.snapshot(t), len(before)-1, "only the network is deleted")
 }
 
 func (s *site) testInUse(t *testing.T) {
@@ -113,32 +108,6 @@ func (s *site) testRefusedPod(t *testing.T) {
 		})
 	}
 	s.must(t, "delete lan --ignore-not-found")
-}
-
-// afterEachLine lets a test act between the steps of a command.
-type afterEachLine func(line string)
-
-func (f afterEachLine) Write(line []byte) (int, error) {
-	f(string(line))
-	return len(line), nil
-}
-
-// testInterruptedDelete stops the command after each of its steps.
-func (s *site) testInterruptedDelete(t *testing.T) {
-	s.applyEarlier(t)
-	var deleted []string
-	for left := 3; left > 0; left-- {
-		ctx, interrupt := context.WithCancel(t.Context())
-		cmd := Command(genericiooptions.IOStreams{ErrOut: io.Discard, Out: afterEachLine(func(line string) {
-			deleted = append(deleted, line)
-			interrupt()
-		})})
-		cmd.SetArgs([]string{"delete", "lan", "--kubeconfig", s.kubeconfig})
-		require.Equal(t, left == 1, cmd.ExecuteContext(ctx) == nil)
-		interrupt()
-		require.Len(t, s.snapshot(t), left, deleted)
-	}
-	require.Equal(t, "Deleted Network lan.\n", deleted[0], "the network goes before its class and its template")
 }
 
 func (s *site) testFinalizer(t *testing.T) {

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -33,11 +32,10 @@ import (
 )
 
 const (
-	// Up to release 0.10.0, create wrote a class and templates itself, and marked its objects. createdAnnotation has the
-	// object's namespace and name, so that it does not mark a user's copy. settingsAnnotation has a network's flags.
-	createdAnnotation  = "networkdriver.cilium.io/ndev-created"
-	settingsAnnotation = "networkdriver.cilium.io/ndev-settings"
-	fieldManager       = "kubectl-ndev"
+	// createdAnnotation marks a network for which release 0.10.0 or an earlier one has written a class and templates
+	// itself. It has the network's name, so that it does not mark a user's copy.
+	createdAnnotation = "networkdriver.cilium.io/ndev-created"
+	fieldManager      = "kubectl-ndev"
 )
 
 type (
@@ -45,11 +43,7 @@ type (
 	nodeConfig = v2alpha1.CiliumNetworkDriverNodeConfig
 )
 
-var (
-	networkKind  = v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NetworkKind)
-	classKind    = resourceapi.SchemeGroupVersion.WithKind("DeviceClass")
-	templateKind = resourceapi.SchemeGroupVersion.WithKind("ResourceClaimTemplate")
-)
+var networkKind = v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NetworkKind)
 
 // Cluster creates, changes and deletes networks.
 type Cluster struct {
@@ -84,19 +78,6 @@ func warn(progress io.Writer, warnings []string) {
 func (c *Cluster) client(kind schema.GroupVersionKind, namespace string) dynamic.ResourceInterface {
 	resource, _ := meta.UnsafeGuessKindToResource(kind) // All kinds of this package have regular plurals.
 	return c.api.Resource(resource).Namespace(namespace)
-}
-
-// named returns the objects with a name in all namespaces.
-func (c *Cluster) named(ctx context.Context, kind schema.GroupVersionKind, name string,
-) (objects []*unstructured.Unstructured, _ error) {
-	list, err := c.client(kind, "").List(ctx, metav1.ListOptions{FieldSelector: metav1.ObjectNameField + "=" + name})
-	if err != nil {
-		return nil, fmt.Errorf("list the objects of kind %s: %w", kind.Kind, err)
-	}
-	for i := range list.Items {
-		objects = append(objects, &list.Items[i])
-	}
-	return objects, nil
 }
 
 func decode(object *unstructured.Unstructured) (*network, error) {

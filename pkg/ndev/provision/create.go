@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -99,7 +98,7 @@ func (c *Cluster) Create(ctx context.Context, r Request, o Options) (*unstructur
 	if err == nil && existing != nil {
 		err = p.adopt(existing, r)
 	}
-	if err == nil && p.wish != nil {
+	if err == nil {
 		err = c.check(ctx, s, p, existing == nil)
 	}
 	if err != nil {
@@ -121,7 +120,7 @@ func (c *Cluster) Create(ctx context.Context, r Request, o Options) (*unstructur
 		return object, err
 	}
 	c.report("%s %s.", verb, describe(stored))
-	if o.Wait > 0 && p.wish != nil {
+	if o.Wait > 0 {
 		err = c.wait(ctx, p, o.Wait)
 	}
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
@@ -143,8 +142,9 @@ func (p *plan) adopt(object *unstructured.Unstructured, r Request) error {
 	if err != nil {
 		return err
 	}
-	if existing.Spec.Device == nil && !isOfEarlierRelease(existing) {
-		return fmt.Errorf("%s exists, and names no device; choose another name", describe(object))
+	if existing.Spec.Device == nil {
+		return fmt.Errorf(`%s exists, and names no device; choose another name, or change it with "kubectl ndev set"`,
+			describe(object))
 	}
 	have, want := fixedFlagsOf(existing), fixedFlagsOf(p.network)
 	for _, flag := range []string{"pool", "vfs"} { // An earlier run may have copied them.
@@ -152,9 +152,6 @@ func (p *plan) adopt(object *unstructured.Unstructured, r Request) error {
 	}
 	if _, resizes := have["resize"]; resizes { // The manual changes the number of VFs with an edit that sets it.
 		want["resize"] = ""
-	}
-	if existing.Spec.Device == nil { // Its config has these settings.
-		maps.DeleteFunc(want, func(flag, _ string) bool { return slices.Contains(poolFlags, flag) })
 	}
 	has, wants := describeSettings(have, &existing.Spec), describeSettings(want, &p.Spec)
 	if allows := existing.Spec.AllowChosenMAC; ptr.Deref(r.AllowMAC, allows) != allows {

@@ -28,13 +28,18 @@ type DeleteOptions struct {
 	FreeAddresses bool
 }
 
-// Delete deletes a network, with the class and the templates that an earlier release has created for it. It refuses
-// while pods use the network.
+// Delete deletes a network. It refuses while pods use the network.
 func (c *Cluster) Delete(ctx context.Context, name string, o DeleteOptions) error {
 	if err := checkName(name); err != nil {
 		return err
 	}
-	objects, n, err := c.objectsOf(ctx, name)
+	var objects []*unstructured.Unstructured
+	var n *network // It stays nil if only retained addresses are left.
+	stored, err := c.get(ctx, networkKind, "", name)
+	if err == nil && stored != nil {
+		objects = append(objects, stored)
+		n, err = decode(stored)
+	}
 	if err == nil && o.FreeAddresses {
 		objects, err = c.withRetained(ctx, objects, name)
 	}
@@ -59,6 +64,10 @@ func (c *Cluster) Delete(ctx context.Context, name string, o DeleteOptions) erro
 	if n == nil {
 		return nil
 	}
+	if isOfEarlierRelease(n) {
+		c.report("The network is from kubectl-ndev 0.10.0 or earlier, so the DeviceClass %s and the claim templates "+
+			"named %s may stay. Delete them yourself.", blueprint.ClassName(name), name)
+	}
 	if pools := n.Spec.AllowedPools(); n.Spec.Device == nil && len(pools) > 0 {
 		c.report(`The pool %s stays in its config ("kubectl get ndcc,ndnc"). Remove it there if nothing else uses it.`,
 			advice.Some(pools))
@@ -70,30 +79,6 @@ func (c *Cluster) Delete(ctx context.Context, name string, o DeleteOptions) erro
 		c.report("Any VFs of %s stay on the nodes.", pf)
 	}
 	return nil
-}
-
-// objectsOf returns the network, and then the objects of an earlier release, which outlast an interrupted deletion.
-// While a network with deviceClass exists, the operator would replace them. n is nil if the network is gone.
-func (c *Cluster) objectsOf(ctx context.Context, name string) (objects []*unstructured.Unstructured, n *network, _ error) {
-	object, err := c.get(ctx, networkKind, "", name)
-	if err == nil && object != nil {
-		objects = append(objects, object)
-		n, err = decode(object)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	templates, err := c.named(ctx, templateKind, name)
-	if err != nil {
-		return nil, nil, err
-	}
-	classes, err := c.named(ctx, classKind, blueprint.ClassName(name))
-	for _, object := range append(templates, classes...) {
-		if isOfEarlierRelease(object) {
-			objects = append(objects, object)
-		}
-	}
-	return objects, n, err
 }
 
 // withRetained adds the addresses that no pod has. Their versions keep one that a pod takes meanwhile from being deleted.

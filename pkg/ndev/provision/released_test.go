@@ -12,8 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )
 
-// releasedObjects returns each release's sample of that name. The annotations' formats are unexported, so their
-// compatibility tests are here and not in test/compat.
+// releasedObjects returns each release's sample of that name. The annotation is unexported, so its
+// compatibility test is here and not in test/compat.
 func releasedObjects(t *testing.T, name string) (objects []*unstructured.Unstructured) {
 	paths, err := filepath.Glob("../../../api/released/*/stored/resources/" + name)
 	require.NoError(t, err)
@@ -31,10 +31,5 @@ func releasedObjects(t *testing.T, name string) (objects []*unstructured.Unstruc
 func TestCompatNetworkAnnotations(t *testing.T) {
 	for _, object := range releasedObjects(t, "network-ndev.json") {
 		require.True(t, isOfEarlierRelease(object), "Keep the released annotation.")
-		network, err := decode(object)
-		require.NoError(t, err)
-		settings := network.Annotations[settingsAnnotation]
-		require.Equal(t, settings, describeSettings(fixedFlagsOf(network), &network.Spec),
-			"Keep the spelling and the order of the released flags.")
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
 	"reflect"
 	"regexp"
@@ -27,7 +26,6 @@ import (
 	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/managedby"
-	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
@@ -37,16 +35,13 @@ import (
 type update struct {
 	before *network
 	// network is the object to write, or nil if it stays as it is.
-	network *unstructured.Unstructured
-	// templates are to be created, and obsolete ones to be deleted.
-	templates, obsolete []*unstructured.Unstructured
-	warnings            []string
+	network  *unstructured.Unstructured
+	warnings []string
 	// changesLimit is about the bandwidth, which reaches running pods, and changesMore about any other setting.
 	changesLimit, changesMore bool
 }
 
-// Set changes the settings of a network, and says what that means for its pods. It checks all changes before it makes
-// one. With dryRun, it only checks.
+// Set changes the settings of a network, and says what that means for its pods. With dryRun, it only checks.
 func (c *Cluster) Set(ctx context.Context, name string, to Change, dryRun bool) error {
 	if err := checkName(name); err != nil {
 		return err
@@ -68,23 +63,15 @@ func (c *Cluster) Set(ctx context.Context, name string, to Change, dryRun bool) 
 		if err != nil {
 			return err
 		}
-		if u.network != nil {
-			readPods.Do(func() { pods, err = c.usersOf(ctx, name, u.before) })
+		if u.network == nil {
+			return nil
 		}
+		readPods.Do(func() { pods, err = c.usersOf(ctx, name, u.before) })
 		if err != nil {
 			return err
 		}
-		if dryRun {
-			return c.applyUpdate(ctx, u, true)
-		}
-		silent := Cluster{c.api, c.read, io.Discard}
-		if err := silent.applyUpdate(ctx, u, true); err != nil {
-			return err
-		}
-		if err := c.applyUpdate(ctx, u, false); err != nil {
-			return fmt.Errorf("%w; run the command again to complete the change", err)
-		}
-		return nil
+		_, err = c.write(ctx, u.network, dryRun)
+		return err
 	})
 	if err != nil {
 		return err
@@ -195,10 +182,12 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 			return nil, err
 		}
 	}
-	if !isOfEarlierRelease(current) || after.Spec.DeviceClass != nil || to.Namespaces == nil {
-		return u, nil
+	if isOfEarlierRelease(current) && after.Spec.DeviceClass == nil && to.Namespaces != nil {
+		u.warnings = append(u.warnings, fmt.Sprintf("The network is from kubectl-ndev 0.10.0 or earlier, so its claim "+
+			"templates do not follow its namespaces. Copy the template %s into each new namespace, and delete it from "+
+			"the former ones. The changelog says how to let the operator do that.", after.Name))
 	}
-	return u, c.planTemplates(ctx, u, after.Name, to.Settings)
+	return u, nil
 }
 
 // growsRanges reports whether a change gives pods an address that they could not get before.
@@ -326,51 +315,4 @@ func (s Settings) warnOfAccess(before *network, pods []string) (warnings []strin
 // admits is false if the settings exclude the namespace.
 func (s Settings) admits(namespace string) bool {
 	return s.Namespaces == nil || s.AllNamespaces || slices.Contains(s.Namespaces, namespace)
-}
-
-// planTemplates is for a network of an earlier release, whose templates the operator does not keep. It leaves alone the
-// templates that users have written.
-func (c *Cluster) planTemplates(ctx context.Context, u *update, name string, to Settings) error {
-	missing := sorted(to.Namespaces)
-	templates, err := c.named(ctx, templateKind, name)
-	for _, template := range templates {
-		missing = slices.DeleteFunc(missing, func(namespace string) bool {
-			return namespace == template.GetNamespace()
-		})
-		if isOfEarlierRelease(template) && !to.admits(template.GetNamespace()) {
-			u.obsolete = append(u.obsolete, template)
-		}
-	}
-	for _, namespace := range missing {
-		template, err := manifest(blueprint.Access{Network: name}.Template(namespace))
-		if err != nil {
-			return err
-		}
-		template.SetAnnotations(map[string]string{createdAnnotation: keyOf(template)})
-		u.templates = append(u.templates, template)
-	}
-	return err
-}
-
-// applyUpdate goes in an order in which each namespace that may join has its template, wherever it fails.
-func (c *Cluster) applyUpdate(ctx context.Context, u *update, dryRun bool) error {
-	for _, template := range u.templates {
-		if _, err := c.write(ctx, template, dryRun); err != nil {
-			return err
-		}
-		if !dryRun {
-			c.report("Created %s.", describe(template))
-		}
-	}
-	if u.network != nil {
-		if _, err := c.write(ctx, u.network, dryRun); err != nil {
-			return err
-		}
-	}
-	for _, template := range u.obsolete {
-		if err := c.delete(ctx, template, dryRun); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -246,20 +246,10 @@ func subnetOf(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, address netip.Addr)
 // fixedFlags has the values of the flags that only create has, by name.
 type fixedFlags map[string]string
 
-// poolFlags are the flags without a value that describe the pool.
-var poolFlags = []string{"publish-pfs", "policy-routed", "allow-shared-rdma"}
-
 func fixedFlagsOf(n *network) fixedFlags {
 	flags := fixedFlags{}
 	d := n.Spec.Device
 	if d == nil {
-		for _, flag := range strings.Split(" "+n.Annotations[settingsAnnotation], " --")[1:] {
-			name, value, _ := strings.Cut(flag, " ")
-			flags[name] = value
-		}
-		if selector, err := parseSelector(strings.Trim(flags["selector"], "'")); err == nil && selector != nil {
-			flags["selector"] = "'" + metav1.FormatLabelSelector(selector.AsLabelSelector()) + "'"
-		}
 		return flags
 	}
 	kind, _, nic := d.Kind()
@@ -300,7 +290,7 @@ func describeSettings(fixed fixedFlags, spec *networkSpec) string {
 	}
 	addFixed(slices.Collect(maps.Values(DeviceFlags()))...)
 	addFixed("pool", "vfs")
-	for _, name := range append([]string{"resize", "dpdk", "rdma"}, poolFlags...) {
+	for _, name := range []string{"resize", "dpdk", "rdma", "publish-pfs", "policy-routed", "allow-shared-rdma"} {
 		_, isSet := fixed[name]
 		add("--"+name, isSet)
 	}
