@@ -110,7 +110,7 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 		BootID: c.boot, Recorded: nic.SinceBoot(), NetNS: c.args.Netns, NetNSID: pod.NS.ID, State: state,
 		Settings: settings,
 	}
-	rec.setNIC(id, link)
+	rec.NIC = id
 	rec.Config, err = c.linkConfigs(host).Read(link)
 	if err != nil {
 		return nil, errorf(types.ErrIOFailure, "%w", err)

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -49,87 +48,11 @@ func TestFormerRecordIsRead(t *testing.T) {
 		Routes:   []recordedRoute{{From: netip.MustParseAddr("10.1.2.5"), Dst: netip.MustParsePrefix("10.1.0.0/16"), Via: netip.MustParseAddr("10.1.2.4")}},
 		Refusals: 1,
 	}, r)
-	// All fields are written again, in case of a downgrade.
-	written, err := r.encode()
-	require.NoError(t, err)
-	require.JSONEq(t, formerRecord, string(written))
 
 	r, err = decodeRecord([]byte(`{"version":1,"containerID":"c1","ifName":"net1","bootID":"b","nic":{"name":"eth1","index":7},"state":{"name":"eth1","mtu":0,"up":false}}`))
 	require.NoError(t, err)
 	require.Equal(t, hostState{State: nic.State{Name: "eth1",
 		Alias: new("")}}, r.State, "a missing alias means an empty alias")
-}
-
-// The previous version decoded the record into these types.
-func TestFormerVersionReadsRecords(t *testing.T) {
-	var former struct {
-		NIC struct {
-			Bus     string `json:"bus"`
-			Device  string `json:"device"`
-			PermMAC string `json:"permanentMAC"`
-			Kind    string `json:"kind"`
-			MAC     string `json:"mac"`
-			Name    string `json:"name"`
-			Index   int    `json:"index"`
-		} `json:"nic"`
-		State struct {
-			Name      string        `json:"name"`
-			Alias     string        `json:"alias"`
-			AltNames  []string      `json:"altNames"`
-			MTU       int           `json:"mtu"`
-			MAC       string        `json:"mac"`
-			Up        bool          `json:"up"`
-			Promisc   bool          `json:"promisc"`
-			AllMulti  bool          `json:"allMulticast"`
-			NoARP     bool          `json:"noARP"`
-			XDP       uint32        `json:"xdpProgram"`
-			Addresses []nic.Address `json:"addresses"`
-		} `json:"state"`
-	}
-	r := newRecord("c1")
-	r.State.AllMulti = true
-	r.State.NoARP = true
-	r.State.XDP = 5
-	data, err := r.encode()
-	require.NoError(t, err)
-	require.NoError(t, json.Unmarshal(data, &former))
-	require.Equal(t, r.NIC, nic.Identity{
-		Bus: former.NIC.Bus, Device: former.NIC.Device, PermMAC: former.NIC.PermMAC, Kind: former.NIC.Kind, MAC: former.NIC.MAC,
-		Name: former.NIC.Name, Index: former.NIC.Index,
-	})
-	st := former.State
-	require.Equal(t, r.State, hostState{Addresses: st.Addresses, State: nic.State{
-		Name: st.Name, Alias: &st.Alias, AltNames: st.AltNames, MTU: st.MTU, MAC: st.MAC, Up: st.Up, Promisc: st.Promisc,
-		AllMulti: st.AllMulti, NoARP: st.NoARP, XDP: st.XDP, Group: r.State.Group, TxQLen: r.State.TxQLen,
-	}})
-}
-
-// The permanent MAC address is not part of a VF's identity, but the previous version finds the NIC by it.
-func TestPermanentMACOfVF(t *testing.T) {
-	link := &netlink.Device{LinkAttrs: netlink.LinkAttrs{
-		Name: "eth1", Index: 7, ParentDevBus: "pci", ParentDev: "0000:03:00.1", PermHWAddr: []byte{2, 0, 0, 0, 0, 1},
-	}}
-	vf := nic.Identity{Bus: "pci", Device: "0000:03:00.1", Name: "eth1", Index: 7}
-	r := newRecord("c1")
-	r.setNIC(vf, link)
-	s := newStore(t)
-	for range 2 { // the second pass saves the record that the first pass loaded
-		require.NoError(t, s.save(r))
-		data, err := os.ReadFile(s.path(r.attachment()))
-		require.NoError(t, err)
-		require.Contains(t, string(data), `"permanentMAC":"02:00:00:00:00:01"`)
-		r, err = s.load(r.attachment())
-		require.NoError(t, err)
-		require.Equal(t, vf, r.NIC)
-	}
-	pf := vf
-	pf.PermMAC = "02:00:00:00:00:01"
-	r = newRecord("c1")
-	r.setNIC(pf, link)
-	require.NoError(t, s.save(r))
-	r, err := s.load(r.attachment())
-	require.NoError(t, err)
-	require.Equal(t, pf, r.NIC)
 }
 
 // The previous version attached the NIC, and this version releases it.

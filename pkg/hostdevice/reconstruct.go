@@ -116,7 +116,7 @@ func (c *call) reconstructed(place *nic.Place, link netlink.Link, name string, s
 		Version: recordVersion, Network: c.conf.name, ContainerID: c.args.ContainerID, IfName: c.args.IfName,
 		BootID: c.boot, NetNS: place.NS.Path, NetNSID: place.NS.ID, State: state,
 	}
-	rec.setNIC(place.Identify(link), link)
+	rec.NIC = place.Identify(link)
 	rec.NIC.Name = name
 	return rec
 }

@@ -4,7 +4,6 @@
 package hostdevice
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -48,11 +47,8 @@ type record struct {
 	NIC     nic.Identity    `json:"nic"`
 	// PodIndex is the interface index of a virtual NIC in the pod. The pod can change every other property that
 	// identifies such a NIC. It is zero if unknown, because earlier versions did not record it.
-	PodIndex int `json:"podIndex,omitempty"`
-	// VFPermMAC is the permanent MAC address of a VF. The field NIC omits this address in memory but includes it in the
-	// file, because earlier versions compare the address and would otherwise not find the NIC after a downgrade.
-	VFPermMAC string    `json:"vfPermanentMAC,omitempty"`
-	State     hostState `json:"state"`
+	PodIndex int       `json:"podIndex,omitempty"`
+	State    hostState `json:"state"`
 	// Config is the NIC's configuration on the host. It is nil in a reconstructed record, and in those of earlier
 	// versions, which restore only the addresses in State.
 	Config *linkconfig.Config `json:"config,omitempty"`
@@ -110,21 +106,6 @@ func (a attachment) file() string { return a.containerID + "@" + a.ifName + reco
 
 func (r *record) attachment() attachment { return attachment{r.ContainerID, r.IfName} }
 
-// setNIC stores the identity of the link in the record.
-func (r *record) setNIC(id nic.Identity, link netlink.Link) {
-	r.NIC = id
-	if id.Physical() && id.PermMAC == "" {
-		r.VFPermMAC = link.Attrs().PermHWAddr.String()
-	}
-}
-
-// encode serializes the record in a form that [decodeRecord] and earlier versions can read.
-func (r *record) encode() ([]byte, error) {
-	out := *r
-	out.NIC.PermMAC = cmp.Or(r.NIC.PermMAC, r.VFPermMAC)
-	return json.Marshal(out)
-}
-
 // config returns the configuration to restore.
 func (r *record) config() *linkconfig.Config {
 	if r.Config != nil {
@@ -135,10 +116,16 @@ func (r *record) config() *linkconfig.Config {
 
 // decodeRecord decodes and validates a record, which may be truncated or written by somebody else.
 func decodeRecord(data []byte) (*record, error) {
-	var r record
-	if err := json.Unmarshal(data, &r); err != nil {
+	var stored struct {
+		record
+		// Releases up to 0.13.0 have set VFPermMAC for a VF, and repeated it in NIC, although it is no part of a VF's
+		// identity.
+		VFPermMAC string `json:"vfPermanentMAC"`
+	}
+	if err := json.Unmarshal(data, &stored); err != nil {
 		return nil, err
 	}
+	r := stored.record
 	if r.Version != recordVersion {
 		return nil, fmt.Errorf("the version is %d, expected %d", r.Version, recordVersion)
 	}
@@ -160,7 +147,7 @@ func decodeRecord(data []byte) (*record, error) {
 	if r.Rebind != nil && !rebindable(r.NIC) {
 		return nil, errors.New("the record requests a driver rebind, but the NIC is not a PCI or virtio device")
 	}
-	if r.VFPermMAC != "" {
+	if stored.VFPermMAC != "" {
 		r.NIC.PermMAC = ""
 	}
 	if r.State.Alias == nil {

@@ -180,7 +180,7 @@ func TestRecordsWithoutSettings(t *testing.T) {
 		rec, err := decodeRecord(data)
 		require.NoError(t, err)
 		rec.Settings = edit(rec.Settings)
-		data, err = rec.encode()
+		data, err = json.Marshal(rec)
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(file, data, 0o600))
 	}

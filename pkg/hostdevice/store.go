@@ -4,6 +4,7 @@
 package hostdevice
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -92,7 +93,7 @@ func (s *store) save(r *record) (err error) {
 			err = fmt.Errorf("record the attachment of container %s, interface %s: %w", r.ContainerID, r.IfName, err)
 		}
 	}()
-	data, err := r.encode()
+	data, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/strictjson"
 )
 
-// record is the stored form of a device. Older agents refuse unknown fields, so do not add any.
+// record is the stored form of a device.
 type record struct {
 	Name    string `json:"name"`
 	IfIndex int    `json:"ifIndex"`

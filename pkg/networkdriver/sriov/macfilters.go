@@ -38,7 +38,7 @@ func (d *VFDevice) ownsFilters(cfg types.DeviceConfig) bool {
 }
 
 // onlyPinsMAC reports whether the PF assigns to a prepared VF the address that its interface had anyway, which needs no
-// driver rebind. Release 0.11.0 takes it for any assigned address, and so removes the pin with a rebind.
+// driver rebind.
 func (d *VFDevice) onlyPinsMAC() bool {
 	o := d.Original
 	return o.AssignedMAC != "" && o.AssignedMAC == o.Link.MAC && !o.Rebound && nicdriver.MirrorsVFAddress(d.pfDriver)

@@ -43,7 +43,7 @@ type route struct {
 	// Leads is true for an IPv4 route that the kernel preferred to other routes with the same [routeKey].
 	Leads bool `json:"leads,omitempty"`
 	// IsBranch is true if the route stands for the link's part of a multipath route, or of a route with a nexthop object.
-	// Only a pod gets it in this form, as does the host after a rollback to a release that knows neither.
+	// Only a pod gets it in this form.
 	IsBranch bool `json:"isBranch,omitempty"`
 }
 

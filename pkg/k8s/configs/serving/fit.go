@@ -35,7 +35,7 @@ func NICOf(manager string, attrs map[resourceapi.QualifiedName]resourceapi.Devic
 	}
 }
 
-// Fit judges whether one of the NICs suits a network in the VLAN. An older agent reports none, and its node serves.
+// Fit judges whether one of the NICs suits a network in the VLAN. Without a NIC, it has no objection.
 func Fit(spec *networkSpec, vlan int32, nics ...v2alpha1.NICStatus) (first Verdict) {
 	if len(nics) == 0 {
 		return Verdict{}

@@ -28,9 +28,9 @@ func UnsupportedOn(config *nodeConfig) (u Unsupported) {
 	return u
 }
 
-// defaultRoute lets an older agent serve, which does not report whether it has clusterCIDRs.
+// defaultRoute needs the cluster's ranges, from the agent's clusterCIDRs or from the operator.
 func defaultRoute(config *nodeConfig) Verdict {
-	if routing := config.Status.Routing; routing == nil || routing.HasClusterCIDRs {
+	if routing := config.Status.Routing; routing != nil && routing.HasClusterCIDRs {
 		return Verdict{}
 	}
 	switch list := clusterranges.Parse(config.Annotations); {

@@ -18,11 +18,11 @@ func TestDefaultRouteNeedsTheClustersRanges(t *testing.T) {
 		list    string
 		want    State
 	}{
-		"found":       {&v2alpha1.RoutingStatus{}, `{"complete": true}`, Serves},
-		"not yet":     {&v2alpha1.RoutingStatus{}, "", Waiting},
-		"unknown":     {&v2alpha1.RoutingStatus{}, "{}", Failed},
-		"listed":      {&v2alpha1.RoutingStatus{HasClusterCIDRs: true}, "{}", Serves},
-		"older agent": {nil, "{}", Serves},
+		"found":     {&v2alpha1.RoutingStatus{}, `{"complete": true}`, Serves},
+		"not yet":   {&v2alpha1.RoutingStatus{}, "", Waiting},
+		"unknown":   {&v2alpha1.RoutingStatus{}, "{}", Failed},
+		"listed":    {&v2alpha1.RoutingStatus{HasClusterCIDRs: true}, "{}", Serves},
+		"no report": {nil, "", Waiting},
 	} {
 		config := &nodeConfig{}
 		config.Status.Routing = c.routing

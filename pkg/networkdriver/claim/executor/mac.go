@@ -15,8 +15,7 @@ import (
 
 // configWithMAC returns the row's configuration. If the claim sets no mac, it adds a MAC address in two cases: all
 // members of a bond need the same one, or the network keeps addresses for the next pod of the same name or virtual
-// machine, on any node. That address is derived and not stored, so release 0.2.0 can still read the record of a pod
-// with reserved addresses.
+// machine, on any node. That address is derived and not stored.
 func configWithMAC(row *tables.DRAAllocation) types.DeviceConfig {
 	config := row.Config
 	var seed string

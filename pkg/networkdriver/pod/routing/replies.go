@@ -23,8 +23,6 @@ import (
 // The reply tables have a route through eth0 for each prefix that a device takes in the main table. Each prefix length
 // has its own table and pair of rules, longest first, so that a more specific route of the main table wins as soon as
 // the workload adds it. The jump skips this package's rules that select by destination.
-//
-// Earlier releases remove none of these rules. They lead only to eth0, so they do no harm after a rollback.
 const (
 	firstReplyTable = 1 << 26
 	// replyProtocol marks the routes of this file.

@@ -52,9 +52,9 @@ func UserOf(device string) User { return sha256.Sum256([]byte(device)) }
 
 // Join adds a user, and attaches the program for the first one.
 func (f Filter) Join(user User) error {
-	return f.with(func(all []*attached) error {
-		if len(all) > 0 {
-			return all[0].users.Put(user, true)
+	return f.with(func(a *attached) error {
+		if a != nil {
+			return a.users.Put(user, true)
 		}
 		return f.attach(user)
 	})
@@ -62,7 +62,7 @@ func (f Filter) Join(user User) error {
 
 // Leave removes the users, and the program if it has no other.
 func (f Filter) Leave(users ...User) error {
-	return f.forEach(func(a *attached) error {
+	return f.ifAttached(func(a *attached) error {
 		for _, user := range users {
 			if err := a.users.Delete(user); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
 				return err
@@ -80,14 +80,12 @@ func (f Filter) Leave(users ...User) error {
 // Users returns the users of the filter, or nil if the parent has no filter. An agent that was killed in [Filter.Leave]
 // may have left a filter whose set is empty.
 func (f Filter) Users() (users sets.Set[User], _ error) {
-	err := f.forEach(func(a *attached) error {
+	err := f.ifAttached(func(a *attached) error {
 		var (
 			user  User
 			isSet bool
 		)
-		if users == nil {
-			users = sets.New[User]()
-		}
+		users = sets.New[User]()
 		entries := a.users.Iterate()
 		for entries.Next(&user, &isSet) {
 			users.Insert(user)
@@ -99,7 +97,7 @@ func (f Filter) Users() (users sets.Set[User], _ error) {
 
 // Has reports whether the program is attached for the user.
 func (f Filter) Has(user User) (has bool, _ error) {
-	err := f.forEach(func(a *attached) error {
+	err := f.ifAttached(func(a *attached) error {
 		if err := a.users.Lookup(user, &has); !errors.Is(err, ebpf.ErrKeyNotExist) {
 			return err
 		}
@@ -110,7 +108,7 @@ func (f Filter) Has(user User) (has bool, _ error) {
 
 // Drops returns how many frames the program has dropped since it was attached.
 func (f Filter) Drops() (frames uint64, _ error) {
-	err := f.forEach(func(a *attached) error {
+	err := f.ifAttached(func(a *attached) error {
 		if a.drops == nil {
 			return nil
 		}
@@ -156,18 +154,18 @@ func (a *attached) close() {
 	a.drops.Close()
 }
 
-func (f Filter) forEach(use func(*attached) error) error {
-	return f.with(func(all []*attached) (err error) {
-		for _, a := range all {
-			err = errors.Join(err, use(a))
+// ifAttached is [Filter.with], but does nothing for a parent without a filter.
+func (f Filter) ifAttached(use func(*attached) error) error {
+	return f.with(func(a *attached) error {
+		if a == nil {
+			return nil
 		}
-		return err
+		return use(a)
 	})
 }
 
-// with calls use in the parent's namespace, with the filter's programs. There are two if release 0.12.0 has added its own
-// after a rollback, because it does not recognize a program with a counter.
-func (f Filter) with(use func([]*attached) error) error {
+// with calls use in the parent's namespace, with the filter's program, or with nil if the parent has none.
+func (f Filter) with(use func(*attached) error) error {
 	return f.NS.Do(func() error {
 		found, err := link.QueryPrograms(link.QueryOptions{Target: f.Index, Attach: ebpf.AttachTCXIngress})
 		// The interface is gone, or this kernel or process cannot have attached a filter.
@@ -176,7 +174,6 @@ func (f Filter) with(use func([]*attached) error) error {
 		} else if err != nil {
 			return err
 		}
-		var all []*attached
 		for _, p := range found.Programs {
 			a, err := f.open(p.ID)
 			if err != nil && !isAny(err, fs.ErrNotExist, fs.ErrPermission) { // Those are others' programs.
@@ -184,10 +181,10 @@ func (f Filter) with(use func([]*attached) error) error {
 			}
 			if a != nil {
 				defer a.close()
-				all = append(all, a)
+				return use(a)
 			}
 		}
-		return use(all)
+		return use(nil)
 	})
 }
 

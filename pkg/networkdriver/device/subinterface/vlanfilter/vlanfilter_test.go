@@ -142,7 +142,7 @@ func TestProgramIsLoadedOnceAndReturnsEmpty(t *testing.T) {
 	require.NoError(t, n.Join(first))
 	loaded := n.Kernel.loaded
 	require.False(t, n.hears(t, unix.ETH_P_8021Q, 7))
-	require.NoError(t, n.with(func([]*attached) error { // Someone else detaches it.
+	require.NoError(t, n.with(func(*attached) error { // Someone else detaches it.
 		return link.RawDetachProgram(link.RawDetachProgramOptions{
 			Target: parentIndex, Program: loaded.program, Attach: ebpf.AttachTCXIngress,
 		})
@@ -158,21 +158,4 @@ func TestProgramIsLoadedOnceAndReturnsEmpty(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, drops)
 	require.False(t, n.hears(t, unix.ETH_P_8021Q, 7))
-}
-
-func TestSecondProgramOfARollbackIsRemovedToo(t *testing.T) {
-	n := newNode(t)
-	before, during := UserOf("before"), UserOf("during")
-	require.NoError(t, n.Join(before))
-	other := n.Filter
-	other.Kernel = &Kernel{}
-	require.NoError(t, n.with(func([]*attached) error { return other.attach(during) }))
-
-	users, err := n.Users()
-	require.NoError(t, err)
-	require.ElementsMatch(t, []User{before, during}, users.UnsortedList())
-	require.NoError(t, n.Leave(before, during))
-	users, err = n.Users()
-	require.NoError(t, err)
-	require.Nil(t, users)
 }
