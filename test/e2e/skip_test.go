@@ -67,7 +67,7 @@ func installOver(t *testing.T, release string) {
 		app.Command = []string{"sh", "-c", "until ping -c 1 -W 1 $0 >/dev/null; do :; done; exec ping -i 0.2 $0", server}
 	})
 	e.waitRunning("pinged", "pinger", "client")
-	e.waitForPingReply()
+	e.waitForPingReply("pinger")
 	inUse := e.networks()
 
 	registry, err := e.StartRegistry(e.ctx)

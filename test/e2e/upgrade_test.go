@@ -5,7 +5,6 @@ package e2e
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -30,6 +29,21 @@ const lastRelease = "_out/released"
 // waits for the first reply, and then pings five times a second.
 const pingTarget, pinger = "192.0.2.1", `ip address add 192.0.2.2/24 dev sriov0
 until ping -c 1 -W 1 192.0.2.1 >/dev/null; do :; done; exec ping -i 0.2 192.0.2.1`
+
+// pinging returns the command of a container that does the same from the address that its network has given it.
+func pinging(target string) []string {
+	const script = "until ping -c 1 -W 1 %s >/dev/null; do :; done; exec ping -i 0.2 %[1]s"
+	return []string{"sh", "-c", fmt.Sprintf(script, target)}
+}
+
+// These commands print the lease files of the last release, and the uplinks that the agent remembers for its bridges.
+const (
+	listLeaseFiles = "find /run/cilium/networkdriver /run/cilium-network-driver -maxdepth 1 -name '*.lease'"
+	readUplinks    = "find /run/cilium/networkdriver/uplinks -type f -exec cat {} +"
+)
+
+// lastPlugin is the kubectl plugin of the last release.
+const lastPlugin = lastRelease + "/_out/images/linux-amd64/kubectl-ndev"
 
 // repliesThroughEth0 succeeds if a pod answers the DHCP server's subnet through eth0 from the address of eth0.
 const repliesThroughEth0 = `set -- $(ip -4 -brief address show eth0) && ip route get ` + lab.DHCPServerAddress +
@@ -65,9 +79,10 @@ func (e *T) replaceMacvlanSandbox(pod, peer string) {
 	e.waitReachable(pod, address)
 }
 
-// TestUpgrade uses Helm to upgrade from the last release to this source tree and to roll back, while pods use VFs in
-// VLANs, bonds with leases, and macvlans. No ping or lease may be lost, and each agent version must recover and
-// release the devices that the other prepared. The upgraded release stays for the other tests of the chart.
+// TestUpgrade uses Helm to upgrade from the last release to this source tree, while pods use VFs in VLANs, a bond with
+// a lease, macvlans and a bridge port. No ping or lease may be lost. It then rolls back without the pod that has the
+// lease, as the changelog demands. Each agent version must recover and release the devices that the other prepared. The
+// upgraded release stays for the other tests of the chart.
 func TestUpgrade(t *testing.T) {
 	e := startWithoutDriver(t)
 	e.mustShell("make released")
@@ -81,12 +96,18 @@ func TestUpgrade(t *testing.T) {
 	e.mustShell("helm install network-driver " + filepath.Join(lastRelease, chartDir) + commonValues +
 		" --set image.tag=released,operator.replicas=2" + rolledOut)
 	e.publishExamplesOf(lastRelease)
-	e.mustShell(lastRelease + "/_out/images/linux-amd64/kubectl-ndev create tagged --macvlan " + lab.Virtio +
+	e.mustShell(lastPlugin + " create tagged --macvlan " + lab.Virtio +
 		" --vlan 1003 --subnet 198.51.100.0/24 --selector node-role=sriov-worker --allow-infrastructure " +
 		"--bandwidth egress=100M")
 	e.mustShell(applyExampleClasses)
-	idle := e.networks()
 	first, second := e.nodes[0], e.nodes[1]
+	e.createBridgedNetwork(second)
+	idle := e.networks()
+	e.customPod("bridged", second.Name(), "bridged", func(pod *corev1.Pod) {
+		app := &pod.Spec.Containers[0]
+		app.SecurityContext = nil
+		app.Command = pinging(bridgeAddress)
+	})
 	e.vlanPod("pinged", second, 1001, "ip address add "+pingTarget+"/24 dev sriov0; exec sleep 1000000")
 	e.vlanPod("pinger", first, 1001, pinger)
 	e.vlanPod("old", first, 1002, "exec sleep 1000000")
@@ -95,7 +116,12 @@ func TestUpgrade(t *testing.T) {
 	require.NoError(e, err)
 	e.stopAtEnd(server)
 	e.applyBondedNetwork("fixedMAC: true", "allowSamePF: true", "distinctAttribute", "matchAttribute")
-	e.startBondedPod("old-bond", first)
+	e.onNode(first, "modprobe bonding max_bonds=0")
+	e.customPod("leased", first.Name(), "bonded", func(pod *corev1.Pod) {
+		withRestarts(pod)
+		pod.Spec.Containers[0].Command = pinging(lab.DHCPServerAddress)
+	})
+	e.waitRunning("leased")
 	e.startMacvlanPods("old-host", "old-macvlan")
 	// These two pods have rules against forged frames, and a bandwidth limit.
 	e.dhcpServerPod("dnsmasq", second, "tagged", "198.51.100.200,198.51.100.249")
@@ -104,8 +130,13 @@ func TestUpgrade(t *testing.T) {
 		app.SecurityContext = nil
 		app.Command = []string{"ping", "-i", "0.2", e.addressOn("dnsmasq", "tagged")}
 	})
-	e.waitRunning("pinged", "pinger", "old", "filtered")
-	e.waitForPingReply()
+	e.waitRunning("pinged", "pinger", "old", "filtered", "bridged")
+	for _, pod := range []string{"pinger", "leased", "bridged"} {
+		e.waitForPingReply(pod)
+	}
+	leasedAddress := e.addressOn("leased", "bond0")
+	discoveries := strings.Count(server.Log(), "DHCPDISCOVER")
+	require.NotEmpty(e, e.onNode(first, listLeaseFiles))
 	metadata := e.mustInPod("pinger", readMetadata)
 	require.Contains(e, metadata, "sriov0")
 	volume := e.stageVolume(first, "upgrade")
@@ -114,57 +145,79 @@ func TestUpgrade(t *testing.T) {
 	require.Empty(e, e.unstage(volume), "the new agent holds another pod's volume")
 	require.Equal(e, metadata, e.mustInPod("pinger", readMetadata))
 	e.waitForJournalBackups()
+	require.Empty(e, e.onNode(first, listLeaseFiles), "the new agent has not migrated the lease")
+	require.Contains(e, e.onNode(second, readUplinks), bridgeUplink)
 	e.waitForLease("filtered", "tagged")
 	e.deletePods("old") // The new agent releases a device that the old agent prepared.
 	e.vlanPod("new", second, 1002, "exec sleep 1000000")
 	e.waitRunning("new")
-	e.startBondedPod("new-bond", second)
 	e.replaceMacvlanSandbox("old-macvlan", "old-host")
+
+	logged := len(server.Log()) // Only the new agent can cause the later lines.
 	e.startMacvlanPods("new-host", "new-macvlan")
-	e.waitForRenewals(server, "old-bond")
-	e.waitInPod("old-bond", repliesThroughEth0)
-	discoveries := strings.Count(server.Log(), "DHCPDISCOVER")
+	e.waitForText(func() string { return server.Log()[logged:] }, "DHCPACK(br-uplink) "+leasedAddress+" ")
+	e.waitInPod("leased", repliesThroughEth0)
+	require.Equal(e, leasedAddress, e.addressOn("leased", "bond0"))
+	require.Equal(e, discoveries, strings.Count(server.Log(), "DHCPDISCOVER"), "the pod has lost its lease")
+	require.NotContains(e, server.Log(), "DHCPNAK")
+	e.requireNoPingLost("leased")
+	e.requireNoPingLost("bridged")
+	e.deletePodsAndWaitForTheirDevices("leased", "bridged")
+	require.Empty(e, e.onNode(second, readUplinks), "a bridge without pods may become a private one")
+	require.Contains(e, e.onNode(second, "ip link show "+bridgeUplink), "master br0")
 
 	e.replaceAgents(helmRollback)
 	e.deletePods("new")
 	e.vlanPod("again", first, 1002, "exec sleep 1000000")
 	e.replaceMacvlanSandbox("new-macvlan", "old-macvlan")
 	e.waitRunning("again")
-	e.waitForRenewals(server, "old-bond", "new-bond")
-	e.mustInPod("new-bond", repliesThroughEth0)
 
-	// The old agents changed only the journal, so the new agents must replace their outdated backups.
 	e.replaceAgents(helmUpgrade + ",operator.replicas=1")
 	e.waitForJournalBackups()
 	e.requireNoPingLost("pinger")
 	e.requireNoPingLost("filtered")
 	e.waitForLease("filtered", "tagged")
-	require.Equal(e, discoveries, strings.Count(server.Log(), "DHCPDISCOVER"), "a pod has lost its lease")
-	require.NotContains(e, server.Log(), "DHCPNAK")
-	e.deletePodsAndWaitForRelease("pinged", "pinger", "again", "old-bond", "new-bond",
+	e.deletePodsAndWaitForRelease("pinged", "pinger", "again",
 		"old-host", "old-macvlan", "new-host", "new-macvlan", "dnsmasq", "filtered")
 	for _, n := range e.nodes {
 		e.requireRestored(n, idle[n.Name()])
 		require.Empty(e, e.agentTables(n))
 	}
 	e.mustShell("kubectl ndev delete tagged")
+	e.mustShell("kubectl ndev delete bridged")
 }
 
-func (e *T) startBondedPod(name string, n *lab.Node) {
+// The address and the uplink of the bridge br0.
+const bridgeAddress, bridgeUplink = "203.0.113.1", "up0"
+
+// createBridgedNetwork creates br0 on the node that has the label node-role, and the network "bridged" with the last
+// release's plugin. The uplink is a dummy, because the node's NICs are in use.
+func (e *T) createBridgedNetwork(n *lab.Node) {
 	e.Helper()
-	e.onNode(n, "modprobe bonding max_bonds=0")
-	e.customPod(name, n.Name(), "bonded", withRestarts)
-	e.waitRunning(name)
+	e.onNode(n, fmt.Sprintf(`ip link add br0 up address 02:00:00:00:00:b0 type bridge && ip address add %s/24 dev br0 &&
+ip link add name %[2]s type dummy && ip link set dev %[2]s up master br0`, bridgeAddress, bridgeUplink))
+	e.atEnd(func() { e.onNode(n, "ip link delete dev "+bridgeUplink+" && ip link delete br0") })
+	e.mustShell(lastPlugin + " create bridged --bridge br0 --subnet 203.0.113.0/24 --range 203.0.113.10-203.0.113.20" +
+		" --selector node-role=sriov-worker")
 }
 
-// waitForRenewals waits until the present agents have renewed the leases of the pods' bonds.
-func (e *T) waitForRenewals(server *lab.Server, pods ...string) {
+// deletePodsAndWaitForTheirDevices deletes pods, and waits until no agent has a row or a journal entry for them.
+func (e *T) deletePodsAndWaitForTheirDevices(pods ...string) {
 	e.Helper()
-	before := len(server.Log())
+	deleted := map[string]bool{}
 	for _, pod := range pods {
-		address := regexp.MustCompile(`10\.77\.9\.\d+`).FindString(e.mustInPod(pod, "ip -4 address show bond0"))
-		e.waitForText(func() string { return server.Log()[before:] }, "DHCPACK(br-uplink) "+address+" ")
-		e.waitReachable(pod, lab.DHCPServerAddress)
+		deleted[string(e.getPod(pod).UID)] = true
+	}
+	e.deletePods(pods...)
+	for _, n := range e.nodes {
+		e.eventually("the release on "+n.Name(), func() string {
+			for _, row := range e.agentTables(n) {
+				if deleted[row.Pod] {
+					return fmt.Sprintf("%+v is left", row)
+				}
+			}
+			return ""
+		})
 	}
 }
 
@@ -187,7 +240,7 @@ func (e *T) replaceAgents(command string) {
 		e.eventually("tables of the agent on "+n.Name(), func() string { return cmp.Diff(was[n.Name()], e.agentTables(n)) })
 	}
 	require.Empty(e, cmp.Diff(links, e.networks()))
-	e.waitForPingReply()
+	e.waitForPingReply("pinger")
 }
 
 // waitForJournalBackups waits until each node's backup has the same entries as its journal.
@@ -203,9 +256,6 @@ func (e *T) waitForJournalBackups() {
 	}
 }
 
-// leaseTimes matches what a renewal changes.
-var leaseTimes = regexp.MustCompile(`"(renew|rebind|expires)":"[^"]*"`)
-
 // agentTables returns the rows of the allocation table and the journal table of a node's agent.
 func (e *T) agentTables(n *lab.Node) []nodestate.Row {
 	e.Helper()
@@ -216,10 +266,6 @@ func (e *T) agentTables(n *lab.Node) []nodestate.Row {
 	for _, table := range []string{"networkdriver-dra-allocations", "networkdriver-journal"} {
 		rows, err := reader.Table(e.ctx, table)
 		require.NoError(e, err)
-		encoded, err := json.Marshal(rows)
-		require.NoError(e, err)
-		rows = nil
-		require.NoError(e, json.Unmarshal(leaseTimes.ReplaceAll(encoded, []byte(`"$1":""`)), &rows))
 		all = append(all, rows...)
 	}
 	return all
@@ -256,12 +302,12 @@ func (e *T) pingReplies(pod string) []string {
 	return numbers
 }
 
-// waitForPingReply waits until the pod "pinger" has received one more reply.
-func (e *T) waitForPingReply() {
+// waitForPingReply waits until a pod has received one more reply.
+func (e *T) waitForPingReply(pod string) {
 	e.Helper()
-	before := len(e.pingReplies("pinger"))
-	e.eventually("ping replies", func() string {
-		if len(e.pingReplies("pinger")) > before {
+	before := len(e.pingReplies(pod))
+	e.eventually("ping replies of "+pod, func() string {
+		if len(e.pingReplies(pod)) > before {
 			return ""
 		}
 		return fmt.Sprintf("none after the first %d", before)
@@ -271,7 +317,7 @@ func (e *T) waitForPingReply() {
 // requireNoPingLost checks that every ping up to the last reply was answered exactly once and in order.
 func (e *T) requireNoPingLost(pod string) {
 	e.Helper()
-	e.waitForPingReply() // Include the pings up to this moment.
+	e.waitForPingReply(pod) // Include the pings up to this moment.
 	numbers := e.pingReplies(pod)
 	want := make([]string, len(numbers))
 	for i := range want {
