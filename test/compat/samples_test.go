@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-// Package compat checks that the current code reads what a release stored, and that it writes the same bytes or migrates
-// all of them, so that an upgrade loses nothing. The samples are in api/released/VERSION/stored. tools/compat checks the
-// names that users depend on.
+// Package compat checks that the current code reads what a release stored, and that it writes the same bytes or
+// migrates all of them, so that an upgrade loses nothing. The samples are in api/released/VERSION/stored. tools/compat
+// checks the names that users depend on.
 package compat
 
 import (
