@@ -13,6 +13,32 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
+// An address has two states, and changes between them as follows:
+//
+//	From                   To                     When
+//	(no object)            InUse                  A device gets the address.
+//	InUse                  (no object)            The device releases an address that is not reserved.
+//	InUse                  Released               The device releases a reserved address. This sets releasedAt.
+//	Released               InUse                  The owner of the reservation returns. This clears releasedAt.
+//	Released               (no object)            The reservation expires, and the operator deletes the object.
+//	InUse                  InUse with secondUser  A virtual machine begins to migrate.
+//	InUse with secondUser  InUse                  One of the two users releases the address. The other keeps it.
+//
+// An address is reserved if it has a reservation, or if virtualMachine.reserved is true. The validation rules of the
+// spec refuse other updates. While an address is InUse, its node, claim, pod and device stay the same, unless the
+// second user takes the place of the first. A Released address cannot be edited, except to become InUse. The network,
+// the address, the namespace and the name of the reservation's owner never change.
+//
+// For example, the pod db-0 on node-1 gets 10.0.0.5 in the network lan, which reserves addresses. The agent creates
+// the object lan.10.0.0.5, which is InUse. When the pod is deleted, the agent makes the object Released. The next pod
+// with the name db-0 starts on node-2. That node's agent writes its own node, claim, pod UID and device into the
+// object, and makes it InUse in the same update. If the object were still InUse on node-1, the API server would refuse
+// that update.
+//
+// A virtual machine that migrates from node-1 to node-2 has a pod on both for a while. The agent of node-2 adds its
+// device as secondUser. When the pod on node-1 is deleted, the second user becomes the first, so the address is InUse
+// all the time.
+
 const (
 	// LabelNetwork is the label that holds the name of an address's network.
 	LabelNetwork = "networkdriver.cilium.io/network"

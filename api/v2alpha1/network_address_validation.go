@@ -118,9 +118,12 @@ func (s *CiliumNetworkDriverNetworkSpec) validateRoutes(path *field.Path) field.
 			errs = append(errs, field.Invalid(path.Index(i).Child("to"), r.To, err.Error()))
 			continue
 		}
-		subnets := slices.DeleteFunc(slices.Clone(prefixes), func(p netip.Prefix) bool {
-			return p.Addr().Is4() != to.Addr().Is4()
-		})
+		var subnets []netip.Prefix
+		for _, p := range prefixes {
+			if p.Addr().Is4() == to.Addr().Is4() {
+				subnets = append(subnets, p)
+			}
+		}
 		k := key{to, ipspec.Metric(to, int(r.Metric))}
 		switch {
 		case seen[k]:

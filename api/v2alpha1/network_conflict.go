@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
-	"net/netip"
 	"slices"
 
 	"go4.org/netipx"
@@ -132,7 +131,12 @@ func (n *CiliumNetworkDriverNetwork) routerPods() *netipx.IPSet {
 
 func (s *CiliumNetworkDriverNetworkSpec) sharesSubnet(other *CiliumNetworkDriverNetworkSpec) bool {
 	others := other.prefixes()
-	return slices.ContainsFunc(s.prefixes(), func(p netip.Prefix) bool { return slices.ContainsFunc(others, p.Overlaps) })
+	for _, p := range s.prefixes() {
+		if slices.ContainsFunc(others, p.Overlaps) {
+			return true
+		}
+	}
+	return false
 }
 
 // SpareAddresses returns the addresses outside the ranges of a valid network that a device may still have. If several
@@ -173,7 +177,8 @@ func (s *CiliumNetworkDriverNetworkSpec) Reaches(vlan int32, pools []string, seg
 	if s.Vlan != vlan {
 		return ""
 	}
-	if len(s.Pools) == 0 || len(pools) == 0 || slices.ContainsFunc(s.Pools, func(pool string) bool { return slices.Contains(pools, pool) }) {
+	isCommon := func(pool string) bool { return slices.Contains(pools, pool) }
+	if len(s.Pools) == 0 || len(pools) == 0 || slices.ContainsFunc(s.Pools, isCommon) {
 		return "in the same VLAN and on a common pool"
 	}
 	if how := segment(s.Pools, pools); how != "" {

@@ -141,7 +141,7 @@ func (d *DeviceChoice) PoolName() string {
 	}
 	kind, _, nic := d.Kind()
 	name := strings.TrimRight(kind+"-"+strings.Map(func(r rune) rune {
-		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' {
+		if ('a' <= r && r <= 'z') || ('0' <= r && r <= '9') {
 			return r
 		}
 		return '-'
@@ -198,7 +198,8 @@ func (s *LabelSelector) terms() (terms []string) {
 		terms = append(terms, fmt.Sprint(key, " ", metav1.LabelSelectorOpIn, []string{value}))
 	}
 	for _, r := range selector.MatchExpressions {
-		terms = append(terms, fmt.Sprint(r.Key, " ", r.Operator, slices.Compact(slices.Sorted(slices.Values(r.Values)))))
+		values := slices.Sorted(slices.Values(r.Values))
+		terms = append(terms, fmt.Sprint(r.Key, " ", r.Operator, slices.Compact(values)))
 	}
 	slices.Sort(terms)
 	return slices.Compact(terms)
@@ -206,7 +207,7 @@ func (s *LabelSelector) terms() (terms []string) {
 
 // SharesParentRDMA reports whether claims may use the RDMA device of a parent.
 func (d *DeviceChoice) SharesParentRDMA() bool {
-	return d.Macvlan != nil && d.Macvlan.RDMA || d.IPvlan != nil && d.IPvlan.RDMA
+	return (d.Macvlan != nil && d.Macvlan.RDMA) || (d.IPvlan != nil && d.IPvlan.RDMA)
 }
 
 // Validate refuses fields that exclude each other. Only the CRD of networks has these rules, and not that of wishes.

@@ -67,7 +67,8 @@ func (s *CiliumNetworkDriverNetworkSpec) HasAddresses() bool {
 // MovesDefaultRoute reports whether the network takes the default route of its pods from eth0.
 func (s *CiliumNetworkDriverNetworkSpec) MovesDefaultRoute() bool {
 	isPreferred := func(r NetworkRoute) bool { return r.Preferred }
-	return !s.isForUserspace() && (slices.ContainsFunc(s.Routes, isPreferred) || s.SLAAC != nil && s.SLAAC.DefaultRoute)
+	return !s.isForUserspace() &&
+		(slices.ContainsFunc(s.Routes, isPreferred) || (s.SLAAC != nil && s.SLAAC.DefaultRoute))
 }
 
 // SharesRoutesWithEth0 reports whether the network's routes can take traffic from eth0. Those in a VRF, and those of a

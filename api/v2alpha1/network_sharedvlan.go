@@ -15,7 +15,7 @@ const ConditionNetworkSharedVLAN = "SharedVLAN"
 // SharedVLAN returns a tagged VLAN that the network shares with one that selects other namespaces, or 0.
 func (s *CiliumNetworkDriverNetworkSpec) SharedVLAN(other *CiliumNetworkDriverNetworkSpec, segment SharedSegment) int32 {
 	if cmp.Or(s.VlanProtocol, VlanProtocol8021Q) != cmp.Or(other.VlanProtocol, VlanProtocol8021Q) ||
-		s.Vlan != other.Vlan && len(s.Rails)+len(other.Rails) == 0 ||
+		(s.Vlan != other.Vlan && len(s.Rails)+len(other.Rails) == 0) ||
 		s.HasNamespacesOf(other) {
 		return 0
 	}

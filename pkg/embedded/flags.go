@@ -69,7 +69,7 @@ func (t *text) Set(value string) error {
 func isEnabled(host cell.AllSettings) bool {
 	return slices.ContainsFunc([]string{"enable-network-driver", "enable-cilium-network-driver"}, func(name string) bool {
 		on, err := strconv.ParseBool(textOf(host[name]))
-		return on || err != nil && textOf(host[name]) != ""
+		return on || (err != nil && textOf(host[name]) != "")
 	})
 }
 

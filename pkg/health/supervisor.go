@@ -67,7 +67,10 @@ func (s *Supervisor) Run(ctx context.Context, health cell.Health, name string, r
 			}
 		}))
 		started := time.Now()
-		err := cmp.Or(run(ctx), errExited)
+		err := run(ctx)
+		if err == nil {
+			err = errExited
+		}
 		stable.Stop()
 		if ctx.Err() != nil {
 			s.clear(s.failure(name))

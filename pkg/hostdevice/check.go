@@ -138,7 +138,7 @@ func checkRoutes(in *nic.Place, link netlink.Link, routes []recordedRoute) error
 		}
 		led := tables[mainTable]
 		for _, rule := range rules {
-			led = led || tables[rule.Table] && samePrefix(rule.Src, netip.PrefixFrom(want.From, want.From.BitLen()))
+			led = led || (tables[rule.Table] && samePrefix(rule.Src, netip.PrefixFrom(want.From, want.From.BitLen())))
 		}
 		switch {
 		case len(tables) == 0:

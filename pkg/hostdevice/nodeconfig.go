@@ -107,7 +107,7 @@ func (n *nodeConfig) allowsLog(file string) bool {
 	for _, pattern := range n.LogFiles {
 		if match, _ := path.Match(pattern, file); match { // decode has validated the pattern
 			info, err := os.Lstat(file)
-			return errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular()
+			return errors.Is(err, fs.ErrNotExist) || (err == nil && info.Mode().IsRegular())
 		}
 	}
 	return false

@@ -54,7 +54,7 @@ func (c *call) rebindAfter(host, pod *nic.Place) (*rebind, error) {
 	}
 	hosts, hostErr := host.NS.Owner()
 	pods, podErr := pod.NS.Owner()
-	if err := errors.Join(hostErr, podErr); err != nil || hosts == pods && pod != host {
+	if err := errors.Join(hostErr, podErr); err != nil || (hosts == pods && pod != host) {
 		return nil, err
 	}
 	return &rebind{}, nil
@@ -108,8 +108,9 @@ func (c *call) rebindObstacle(host *nic.Place, link netlink.Link, r *record) (wh
 	}
 	others := len(links) > 1
 	for _, other := range records {
-		others = others || other.BootID == c.boot && other.NIC.Key() == r.NIC.Key() &&
-			other.attachment() != r.attachment()
+		if other.BootID == c.boot && other.NIC.Key() == r.NIC.Key() && other.attachment() != r.attachment() {
+			others = true
+		}
 	}
 	if others {
 		return "its device has other interfaces, which a rebind would destroy", nil

@@ -85,8 +85,8 @@ func (c *call) hostName(place *nic.Place, link netlink.Link, onHost bool) (strin
 	case c.conf.device != "":
 		// Earlier versions did not rename the NIC. Match only hardware by name, because the container may have a
 		// virtual link with the same name.
-		chosen = marked && attrs.Alias == c.conf.device ||
-			attrs.Name == c.conf.device && place.Identify(link).Physical()
+		chosen = (marked && attrs.Alias == c.conf.device) ||
+			(attrs.Name == c.conf.device && place.Identify(link).Physical())
 	}
 	switch {
 	case marked:

@@ -98,5 +98,5 @@ func (c *call) fetch(ctx context.Context, host *nic.Place, r *record) (netlink.L
 // have its name on the host as its alias, which is where the sub-plugin stores that name. A link without that alias was
 // moved there by somebody else.
 func (r *record) accepts(ns netnamespace.ID, link netlink.Link) bool {
-	return ns == r.NetNSID || r.NIC.Matches(link) && link.Attrs().Alias == r.NIC.Name
+	return ns == r.NetNSID || (r.NIC.Matches(link) && link.Attrs().Alias == r.NIC.Name)
 }

@@ -34,7 +34,7 @@ func validate(name string, maxLen int) error {
 	}
 	for _, r := range name {
 		// Decoding JSON replaces invalid UTF-8 with RuneError.
-		if r == '/' || r == ':' || r == '%' && maxLen == MaxLen ||
+		if r == '/' || r == ':' || (r == '%' && maxLen == MaxLen) ||
 			r == utf8.RuneError || unicode.IsSpace(r) || !unicode.IsPrint(r) {
 			return fmt.Errorf("%q contains %q, which an interface name must not", name, r)
 		}

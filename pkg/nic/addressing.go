@@ -21,7 +21,7 @@ func (a Addressing) Validate() error {
 		}
 	}
 	for _, r := range a.Routes {
-		if !r.To.IsValid() || r.To != r.To.Masked() || r.Via.IsValid() && r.Via.Is4() != r.To.Addr().Is4() {
+		if !r.To.IsValid() || r.To != r.To.Masked() || (r.Via.IsValid() && r.Via.Is4() != r.To.Addr().Is4()) {
 			return fmt.Errorf("route %s", r)
 		}
 	}

@@ -193,7 +193,7 @@ var hashFields = setting{
 		}
 		var errs []error
 		for i := 0; i+1 < len(want); i += 2 {
-			if want[i] == now[i] && want[i+1] == now[i+1] || want[i] == noFields {
+			if (want[i] == now[i] && want[i+1] == now[i+1]) || want[i] == noFields {
 				continue
 			}
 			r := newRequest(unix.ETHTOOL_SRXFH, rxnfcSize)

@@ -19,6 +19,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 )
 
+// This file returns a NIC to the host's network namespace. For example, a pod with a VF has stopped, and Fetch gets
+// the path of the pod's namespace. It looks for the VF on the host first, and then in that namespace, from which it
+// moves the VF back.
+//
+// If the namespace no longer exists, the kernel returns the VF by itself, so Fetch waits 300 milliseconds for that. If
+// the VF has not appeared, the pod may have moved it to another namespace, so Fetch searches all that it can reach. It
+// then waits 5 more seconds for the kernel, and fails with ErrUnreachable. A virtual link, such as a macvlan, is
+// destroyed with its namespace. For such a link, Fetch does not wait, and finding it nowhere is no error.
+
 const (
 	// HostReturnTimeout is how long to wait for the kernel to move the hardware links of a destroyed namespace to the
 	// host. That takes tens of milliseconds, or seconds on a node that is cleaning up many namespaces.

@@ -4,7 +4,6 @@
 package nic
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,7 +83,10 @@ func (p *Place) Shared(ctx context.Context, namespaces netnamespace.Search) (map
 				link.Type(), link.Attrs().Name, ns.Path)
 		}
 	}
-	return shared, cmp.Or(ctx.Err(), unlisted)
+	if err := ctx.Err(); err != nil {
+		return shared, err
+	}
+	return shared, unlisted
 }
 
 // stackedIn returns the links in ns that are stacked on links in this namespace.

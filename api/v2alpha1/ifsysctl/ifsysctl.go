@@ -60,8 +60,8 @@ func (n Names) Check(sysctls map[string]string) error {
 // isRefusedByKernel reports whether the value is outside the limits that every kernel has. addr_gen_mode 2 needs a
 // secret that cannot be set here.
 func isRefusedByKernel(name string, value int) bool {
-	return name == "hop_limit" && (value < 1 || value > 255) ||
-		name == "addr_gen_mode" && !slices.Contains([]int{0, 1, 3}, value)
+	return (name == "hop_limit" && (value < 1 || value > 255)) ||
+		(name == "addr_gen_mode" && !slices.Contains([]int{0, 1, 3}, value))
 }
 
 // AgainstSLAAC returns the name of an IPv6 sysctl among the given ones that SLAAC needs to set itself, or "".

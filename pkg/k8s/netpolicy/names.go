@@ -65,7 +65,12 @@ func (a Attachments) peerNetworks(p *Policy, from string) (networks []string) {
 
 // IsFor reports whether the policy applies to the network.
 func (a Attachments) IsFor(p *Policy, network string) bool {
-	return slices.ContainsFunc(p.For, func(entry string) bool { return slices.Contains(a.Networks(p, entry), network) })
+	for _, entry := range p.For {
+		if slices.Contains(a.Networks(p, entry), network) {
+			return true
+		}
+	}
+	return false
 }
 
 // Hides reports whether an entry of the policy is the network's name, but means a definition on another network.
@@ -101,7 +106,7 @@ type Device struct {
 func AttachmentOf(pod Pod, namespace, request, bond string) string {
 	selections, _ := multus.ParseNetworks(pod.networks, namespace) // an invalid annotation has led to no device
 	for _, s := range selections {
-		if bond == s.Interface || bond == "" && request == s.ID {
+		if bond == s.Interface || (bond == "" && request == s.ID) {
 			return s.Network.String()
 		}
 	}
@@ -113,7 +118,7 @@ func (a Attachments) Gap(policies []*Policy, pod Pod, d Device) error {
 	for _, p := range policies {
 		named := slices.ContainsFunc(p.For, func(entry string) bool { return p.Attachment(entry) == d.Attachment })
 		hidden := a.Hides(p, d.Network)
-		if a.IsFor(p, d.Network) || !named && !hidden || !p.Selects(pod) {
+		if a.IsFor(p, d.Network) || (!named && !hidden) || !p.Selects(pod) {
 			continue
 		}
 		var cause string

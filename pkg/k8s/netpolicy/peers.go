@@ -126,7 +126,8 @@ func (s Scope) selectorsOn(network string) map[string]*selector {
 
 // matchNamespace returns the sorted keys of the selectors that can match pods in the namespace.
 func (s Scope) matchNamespace(namespace Namespace, selectors map[string]*selector) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(selectors)), func(key string) bool {
+	keys := slices.Sorted(maps.Keys(selectors))
+	return slices.DeleteFunc(keys, func(key string) bool {
 		if wanted := selectors[key].namespaces; wanted != nil {
 			return !wanted.Matches(namespace.Labels)
 		}
@@ -141,7 +142,7 @@ func (s Scope) matchPod(pod Pod, keys []string, selectors map[string]*selector) 
 		}
 	}
 	for key, number := range pod.Ports {
-		if anyPod, used := s.named[key]; anyPod || used && len(peer.Selectors) > 0 {
+		if anyPod, used := s.named[key]; anyPod || (used && len(peer.Selectors) > 0) {
 			if peer.Ports == nil {
 				peer.Ports = NamedPorts{}
 			}

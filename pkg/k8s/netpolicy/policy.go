@@ -75,7 +75,12 @@ const (
 	Directions
 )
 
-func (d Direction) String() string { return [...]string{"ingress", "egress"}[d] }
+func (d Direction) String() string {
+	if d == Ingress {
+		return "ingress"
+	}
+	return "egress"
+}
 
 // Policy is a parsed MultiNetworkPolicy.
 type Policy struct {
@@ -124,7 +129,10 @@ func Parse(object *unstructured.Unstructured) *Policy {
 	if err == nil {
 		err = p.read(spec)
 	}
-	p.Invalid = cmp.Or(err, forErr)
+	p.Invalid = err
+	if err == nil {
+		p.Invalid = forErr
+	}
 	if p.Invalid != nil || p.size > MaxSize {
 		p.rules = [Directions][]rule{} // It allows nothing, so its rules need no memory.
 	}

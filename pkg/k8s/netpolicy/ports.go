@@ -80,7 +80,7 @@ func PodOf(pod *corev1.Pod) Pod {
 		sidecar := c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways
 		for _, port := range c.Ports {
 			key := PortKey(cmp.Or(port.Protocol, corev1.ProtocolTCP), port.Name)
-			if port.Name == "" || p.Ports[key] != 0 || i >= len(pod.Spec.Containers) && !sidecar {
+			if port.Name == "" || p.Ports[key] != 0 || (i >= len(pod.Spec.Containers) && !sidecar) {
 				continue
 			}
 			if p.Ports == nil {

@@ -61,15 +61,18 @@ func (f Filter) PortsFor(peer netip.Addr) []PortRange {
 
 func hasPort(ports []PortRange, protocol corev1.Protocol, port uint16) bool {
 	return slices.ContainsFunc(ports, func(r PortRange) bool {
-		return r.Protocol == AnyProtocol || r.Protocol == protocol && r.First <= port && port <= r.Last
+		return r.Protocol == AnyProtocol || (r.Protocol == protocol && r.First <= port && port <= r.Last)
 	})
 }
 
 // HasPort reports whether a rule of the direction has a port of the server, for whichever peers.
 func (p *Policy) HasPort(d Direction, server Pod, protocol corev1.Protocol, port uint16) bool {
-	return slices.ContainsFunc(p.rules[d], func(r rule) bool {
-		return hasPort(slices.Concat(r.ports, server.Ports.resolve(r.named)), protocol, port)
-	})
+	for _, r := range p.rules[d] {
+		if hasPort(slices.Concat(r.ports, server.Ports.resolve(r.named)), protocol, port) {
+			return true
+		}
+	}
+	return false
 }
 
 // Rules computes the rules of a pod from the result of [Scope.Peers]. The rules are always fit to install. The error
@@ -180,15 +183,18 @@ func (c *compiler) allowNamed(r rule) {
 		return
 	}
 	for _, d := range c.destinations {
-		if slices.ContainsFunc(r.peers, func(p peer) bool {
-			if p.block != nil {
-				return p.block.ContainsRange(d.ranges[0])
-			}
-			return slices.Contains(d.Selectors, p.selector.key) || slices.Contains(d.Selectors, p.selector.remoteKey)
-		}) {
+		if slices.ContainsFunc(r.peers, d.isIn) {
 			d.ports = mergePorts(append(d.ports, NamedPorts(d.Ports).resolve(r.named)...))
 		}
 	}
+}
+
+// isIn reports whether a rule's peer includes the destination.
+func (d *destination) isIn(p peer) bool {
+	if p.block != nil {
+		return p.block.ContainsRange(d.ranges[0])
+	}
+	return slices.Contains(d.Selectors, p.selector.key) || slices.Contains(d.Selectors, p.selector.remoteKey)
 }
 
 // edge is an address at which a grant starts (+1) or no longer applies (-1).
@@ -229,7 +235,7 @@ func (c *compiler) filter() (Filter, error) {
 		if active[e.grant] == 0 {
 			delete(active, e.grant)
 		}
-		if len(active) == 0 || i+1 < len(edges) && edges[i+1].at == e.at {
+		if len(active) == 0 || (i+1 < len(edges) && edges[i+1].at == e.at) {
 			continue
 		}
 		grants := slices.Sorted(maps.Keys(active))

@@ -85,7 +85,8 @@ type Scope struct {
 
 // NewScope picks the policies for a network from those of one namespace.
 func NewScope(policies []*Policy, network string, attachments Attachments) Scope {
-	policies = slices.DeleteFunc(slices.Clone(policies), func(p *Policy) bool { return !attachments.IsFor(p, network) })
+	policies = slices.Clone(policies)
+	policies = slices.DeleteFunc(policies, func(p *Policy) bool { return !attachments.IsFor(p, network) })
 	slices.SortFunc(policies, func(a, b *Policy) int { return cmp.Compare(a.Name, b.Name) })
 	s := Scope{
 		Policies: policies, network: network, attachments: attachments,
@@ -183,9 +184,14 @@ func (p *Policy) ReadsNamespaceLabels(d Direction) bool {
 }
 
 func (p *Policy) hasSelector(d Direction, test func(*selector) bool) bool {
-	return slices.ContainsFunc(p.rules[d], func(r rule) bool {
-		return slices.ContainsFunc(r.peers, func(p peer) bool { return p.selector != nil && test(p.selector) })
-	})
+	for _, r := range p.rules[d] {
+		for _, peer := range r.peers {
+			if peer.selector != nil && test(peer.selector) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Bypass is a way around the rules. It is zero if there is none.

@@ -138,10 +138,16 @@ func Scan(src Source, nodeIPs []netip.Addr) (*View, error) {
 
 // HasVitalDefault reports whether the link has a configured default route, or the node's only one.
 func (v *View) HasVitalDefault(index int) bool {
-	return slices.ContainsFunc(v.defaults, func(own DefaultRoute) bool {
+	for _, own := range v.defaults {
+		if own.Index != index {
+			continue
+		}
 		replaces := func(r DefaultRoute) bool { return r.Index != index && (own.ipv6 || !r.ipv6) }
-		return own.Index == index && (!own.Learned || !slices.ContainsFunc(v.defaults, replaces))
-	})
+		if !own.Learned || !slices.ContainsFunc(v.defaults, replaces) {
+			return true
+		}
+	}
+	return false
 }
 
 // AddressOf returns one of a link's addresses, or zero if it has none but an IPv6 link-local address.
@@ -190,7 +196,13 @@ func (v *View) IsOnlyLearned(index int) bool { return v.learned[index] && v.Conf
 // only learned. One for IPv6 does not replace one for IPv4.
 func (v *View) HasDefaultWithout(indexes ...int) bool {
 	needsIPv4 := slices.ContainsFunc(v.defaults, func(r DefaultRoute) bool { return !r.ipv6 })
-	return slices.ContainsFunc(v.defaults, func(r DefaultRoute) bool {
-		return r.ipv6 != needsIPv4 && !(v.IsOnlyLearned(r.Index) && slices.Contains(indexes, r.Index))
-	})
+	for _, r := range v.defaults {
+		if needsIPv4 && r.ipv6 {
+			continue
+		}
+		if !v.IsOnlyLearned(r.Index) || !slices.Contains(indexes, r.Index) {
+			return true
+		}
+	}
+	return false
 }

@@ -145,12 +145,12 @@ func parseVFStats(attrs []syscall.NetlinkRouteAttr) (counters Counters, err erro
 		if err != nil {
 			return Counters{}, err
 		}
+		fields := map[uint16]*uint64{
+			vfRxBytes: &counters.RxBytes, vfRxPackets: &counters.RxPackets, vfRxDropped: &counters.RxDropped,
+			vfTxBytes: &counters.TxBytes, vfTxPackets: &counters.TxPackets, vfTxDropped: &counters.TxDropped,
+		}
 		for _, s := range stats {
-			field := map[uint16]*uint64{
-				vfRxBytes: &counters.RxBytes, vfRxPackets: &counters.RxPackets, vfRxDropped: &counters.RxDropped,
-				vfTxBytes: &counters.TxBytes, vfTxPackets: &counters.TxPackets, vfTxDropped: &counters.TxDropped,
-			}[s.Attr.Type]
-			if field != nil && len(s.Value) >= 8 {
+			if field := fields[s.Attr.Type]; field != nil && len(s.Value) >= 8 {
 				*field = nl.NativeEndian().Uint64(s.Value)
 			}
 		}

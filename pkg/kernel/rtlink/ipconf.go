@@ -49,8 +49,8 @@ func (c *Conn) IPConf(index int) (conf IPConf, _ error) {
 	conf.HasIPv6 = v6 != nil && value(v6, confDisableIPv6) == 0
 	if conf.HasIPv6 {
 		const modeNone = 1 // The modes above it hash a secret.
-		conf.RandomIPv6 = len(mode) > 0 && mode[0] > modeNone ||
-			value(v6, confUseTempaddr) > 0 && value(v6, confAcceptRA) != 0 && value(v6, confAutoconf) != 0
+		conf.RandomIPv6 = (len(mode) > 0 && mode[0] > modeNone) ||
+			(value(v6, confUseTempaddr) > 0 && value(v6, confAcceptRA) != 0 && value(v6, confAutoconf) != 0)
 		const raReceived = 0x20 // IF_RA_RCVD
 		conf.HasHeardRouter = value(Nested(spec, unix.AF_INET6, unix.IFLA_INET6_FLAGS), 0)&raReceived != 0
 		conf.Token, _ = netip.AddrFromSlice(Nested(spec, unix.AF_INET6, unix.IFLA_INET6_TOKEN))

@@ -11,7 +11,6 @@
 package rtlink
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -229,7 +228,10 @@ func Dump[T any](
 			list = append(list, some...)
 			return takeErr == nil
 		})
-		return cmp.Or(takeErr, err)
+		if takeErr != nil {
+			return takeErr
+		}
+		return err
 	})
 	if err != nil {
 		return nil, err

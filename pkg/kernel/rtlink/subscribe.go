@@ -4,7 +4,6 @@
 package rtlink
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"syscall"
@@ -54,7 +53,10 @@ func SubscribeRaw(ctx context.Context, path string, ready func(), changed func(s
 			}
 		}
 		if err != nil {
-			return cmp.Or(ctx.Err(), fmt.Errorf("link events: %w", err))
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			return fmt.Errorf("link events: %w", err)
 		}
 	}
 }

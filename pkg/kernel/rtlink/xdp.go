@@ -21,12 +21,15 @@ func (c *Conn) RemoveXDP(l netlink.Link) error {
 	if xdp == nil || !xdp.Attached {
 		return nil
 	}
-	modes := map[uint32][]uint32{
-		nl.XDP_ATTACHED_DRV: {nl.XDP_FLAGS_DRV_MODE},
-		nl.XDP_ATTACHED_SKB: {nl.XDP_FLAGS_SKB_MODE},
-		nl.XDP_ATTACHED_HW:  {xdpHW},
-	}[xdp.AttachMode]
-	if modes == nil { // programs are attached in several modes, and the kernel does not report which
+	var modes []uint32
+	switch xdp.AttachMode {
+	case nl.XDP_ATTACHED_DRV:
+		modes = []uint32{nl.XDP_FLAGS_DRV_MODE}
+	case nl.XDP_ATTACHED_SKB:
+		modes = []uint32{nl.XDP_FLAGS_SKB_MODE}
+	case nl.XDP_ATTACHED_HW:
+		modes = []uint32{xdpHW}
+	default: // programs are attached in several modes, and the kernel does not report which
 		modes = []uint32{nl.XDP_FLAGS_SKB_MODE, nl.XDP_FLAGS_DRV_MODE, xdpHW}
 	}
 	for _, mode := range modes {

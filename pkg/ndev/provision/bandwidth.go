@@ -40,9 +40,9 @@ func setBandwidth(spec *networkSpec, texts []string) error {
 		isEgress := !isOneWay || direction == "egress"
 		isIngress := !isOneWay || direction == "ingress"
 		switch {
-		case err != nil || !isEgress && !isIngress:
+		case err != nil || (!isEgress && !isIngress):
 			return fmt.Errorf("%q is not a rate in bits per second such as 100M, egress=100M or ingress=1G", text)
-		case isEgress && limits.Egress != nil || isIngress && limits.Ingress != nil:
+		case (isEgress && limits.Egress != nil) || (isIngress && limits.Ingress != nil):
 			return fmt.Errorf("%q is a second limit for one direction; give each only once", text)
 		}
 		if isEgress {

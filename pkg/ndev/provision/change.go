@@ -35,12 +35,13 @@ func (c Change) applyTo(spec *networkSpec) error {
 	if c.Subnets == nil {
 		return c.Settings.applyTo(spec)
 	}
-	hadGateway := hasGateways(spec)
+	hadIPv4, hadIPv6 := hasGateways(spec)
 	if isEmptyList(c.Gateways) { // The routes go with the gateways of the present subnets.
 		if err := removeGateways(spec); err != nil {
 			return fmt.Errorf("--gateway: %w", err)
 		}
-		hadGateway = nil
+		hadIPv4 = false
+		hadIPv6 = false
 	}
 	if err := c.replaceSubnets(spec); err != nil {
 		return fmt.Errorf("--subnet: %w", err)
@@ -48,24 +49,26 @@ func (c Change) applyTo(spec *networkSpec) error {
 	if err := c.Settings.applyTo(spec); err != nil {
 		return err
 	}
-	for isIPv6 := range hadGateway {
-		if !hasGateways(spec)[isIPv6] {
-			return errors.New(`--subnet: the network would lose its gateway; name the new one with --gateway, ` +
-				`or remove it with --gateway=""`)
-		}
+	if hasIPv4, hasIPv6 := hasGateways(spec); (hadIPv4 && !hasIPv4) || (hadIPv6 && !hasIPv6) {
+		return errors.New(`--subnet: the network would lose its gateway; name the new one with --gateway, ` +
+			`or remove it with --gateway=""`)
 	}
 	return nil
 }
 
-// hasGateways has the key true if an IPv6 subnet has a gateway, and the key false if an IPv4 subnet has one.
-func hasGateways(spec *networkSpec) map[bool]bool {
-	families := map[bool]bool{}
+// hasGateways reports for each IP family whether one of its subnets has a gateway.
+func hasGateways(spec *networkSpec) (ipv4, ipv6 bool) {
 	for _, s := range spec.Subnets {
-		if s.Gateway != "" {
-			families[s.Prefix().Addr().Is6()] = true
+		if s.Gateway == "" {
+			continue
+		}
+		if s.Prefix().Addr().Is6() {
+			ipv6 = true
+		} else {
+			ipv4 = true
 		}
 	}
-	return families
+	return ipv4, ipv6
 }
 
 func (c Change) replaceSubnets(spec *networkSpec) error {

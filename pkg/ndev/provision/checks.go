@@ -113,7 +113,7 @@ func (s *state) coveredLAN(before, after *network) string {
 	for _, subnet := range after.Spec.Subnets {
 		cidr := subnet.Prefix()
 		wasWhole := func(old v2alpha1.NetworkSubnet) bool { return len(old.Ranges) == 0 && old.Prefix() == cidr }
-		if len(subnet.Ranges) > 0 || before != nil && slices.ContainsFunc(before.Spec.Subnets, wasWhole) {
+		if len(subnet.Ranges) > 0 || (before != nil && slices.ContainsFunc(before.Spec.Subnets, wasWhole)) {
 			continue
 		}
 		for _, a := range slices.SortedFunc(maps.Keys(s.addresses()), netip.Addr.Compare) {
@@ -140,7 +140,7 @@ func protectHosts(n *network, addresses map[netip.Addr]string) (warnings []strin
 	spec := &n.Spec
 	flags := fixedFlagsOf(n)
 	// A subnet can be a part of the LAN without containing a node.
-	isOnLAN := spec.Vlan == 0 && cmp.Or(flags["macvlan"], flags["ipvlan"], flags["bridge"]) != ""
+	isOnLAN := spec.Vlan == 0 && (flags["macvlan"] != "" || flags["ipvlan"] != "" || flags["bridge"] != "")
 	managed := spec.ManagedAddresses()
 	nodes := slices.SortedFunc(maps.Keys(addresses), netip.Addr.Compare)
 	for _, subnet := range spec.Subnets {
@@ -200,9 +200,9 @@ func sharedVLANOf(n *network, networks []network, segment v2alpha1.SharedSegment
 // warnOfNeighbors warns of the networks whose pods can get at the new one.
 func (p *plan) warnOfNeighbors(networks []network, segments *l2segment.Table) {
 	own := p.Spec.AllowedPools()
+	listsPool := func(n network) bool { return slices.Contains(n.Spec.AllowedPools(), own[0]) }
 	// Until an agent has reported the NIC of the default route, it can be that of any other pool.
-	isAnyNIC := p.port.NIC == v2alpha1.DefaultParent &&
-		!slices.ContainsFunc(networks, func(n network) bool { return slices.Contains(n.Spec.AllowedPools(), own[0]) })
+	isAnyNIC := p.port.NIC == v2alpha1.DefaultParent && !slices.ContainsFunc(networks, listsPool)
 	for _, n := range networks {
 		switch pools := n.Spec.AllowedPools(); {
 		case len(pools) == 0:

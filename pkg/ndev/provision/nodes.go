@@ -75,7 +75,7 @@ func (p *plan) writtenEverywhere(configs map[string]*nodeConfig) (pool string, v
 		at := slices.IndexFunc(config.Spec.Pools, func(written v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
 			return p.port.In(written.Filter) == poolfilter.Equals
 		})
-		if at < 0 || i > 0 && config.Spec.Pools[at].PoolName != pool {
+		if at < 0 || (i > 0 && config.Spec.Pools[at].PoolName != pool) {
 			return "", 0
 		}
 		if count := writtenVFs(config, p.port.NIC); i == 0 || count < vfs {
@@ -102,7 +102,9 @@ func (p *plan) checkNodes(configs map[string]*nodeConfig, isNew bool) error {
 	for _, node := range p.nodes {
 		config := cmp.Or(configs[node], &nodeConfig{})
 		driver := cmp.Or(config.Spec.DriverName, v2alpha1.DefaultDriverName)
-		p.driver = cmp.Or(p.driver, driver)
+		if p.driver == "" {
+			p.driver = driver
+		}
 		if p.driver != driver {
 			return fmt.Errorf("%s has the driver %s, not %s; choose the nodes of one driver with --selector, or set "+
 				"driverName in their config", node, driver, p.driver)
@@ -129,7 +131,7 @@ func (p *plan) checkWritten(config *nodeConfig, isNew bool) error {
 	}
 	name := pool.PoolName
 	p.refusesNetRaw = p.refusesNetRaw || p.port.RefusesNetRaw(pool)
-	addsDevices := (p.port.IsParent() || p.wish.SRIOV != nil && p.wish.SRIOV.VfCount > 0) &&
+	addsDevices := (p.port.IsParent() || (p.wish.SRIOV != nil && p.wish.SRIOV.VfCount > 0)) &&
 		!slices.Contains(serving.PoolStatus(config, name).PFs, resolve(p.port, defaultNIC(config)))
 	switch {
 	case !isNew:

@@ -93,7 +93,7 @@ func (c *Cluster) dryRun(ctx context.Context, file *unstructured.Unstructured) (
 // answers an unknown field or a wrong type with an internal error.
 func isRefusal(err error) bool {
 	return apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) ||
-		err != nil && strings.Contains(err.Error(), "failed to create typed patch object")
+		(err != nil && strings.Contains(err.Error(), "failed to create typed patch object"))
 }
 
 func (c *Cluster) checkTogether(ctx context.Context, changed []*Review) error {
@@ -208,7 +208,6 @@ func (c *Cluster) readNodeLabels(ctx context.Context) (map[string]labels.Set, er
 // selectedBy returns the sorted names of the nodes that a network's device selects.
 func selectedBy(n *network, nodes map[string]labels.Set) []string {
 	selector := nodesOf(n)
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(name string) bool {
-		return !selector.Matches(nodes[name])
-	})
+	names := slices.Sorted(maps.Keys(nodes))
+	return slices.DeleteFunc(names, func(name string) bool { return !selector.Matches(nodes[name]) })
 }

@@ -4,7 +4,6 @@
 package provision
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -56,8 +55,11 @@ func (c *Cluster) Set(ctx context.Context, name string, to Change, dryRun bool) 
 	// The operator's write of the status can win the race.
 	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
 		current, err := c.get(ctx, networkKind, "", name)
-		if err != nil || current == nil {
-			return cmp.Or(err, errNoNetwork(name))
+		if err != nil {
+			return err
+		}
+		if current == nil {
+			return errNoNetwork(name)
 		}
 		u, err = c.planUpdate(ctx, s, current, to)
 		if err != nil {
@@ -237,7 +239,7 @@ func fileWarning(before, after *v2alpha1.CiliumNetworkDriverNetwork) string {
 func checkLasts(object *unstructured.Unstructured, before, after networkSpec) error {
 	owner := managedby.Of(object)
 	isConverted := owner == managedby.NAD && !multus.IsLiveNetworkName(object.GetName())
-	if owner == "" || isConverted && equality.Semantic.DeepEqual(managedby.KeepBesideNAD(before, after), after) {
+	if owner == "" || (isConverted && equality.Semantic.DeepEqual(managedby.KeepBesideNAD(before, after), after)) {
 		return nil
 	}
 	return fmt.Errorf("%s manages %s and would revert the change; edit its source", owner, describe(object))
@@ -298,10 +300,13 @@ func (c *Cluster) checkHeldAddresses(ctx context.Context, before, after *network
 
 // warnOfAccess warns of the pods that lose a permission.
 func (s Settings) warnOfAccess(before *network, pods []string) (warnings []string) {
-	excluded := slices.DeleteFunc(slices.Clone(pods), func(pod string) bool {
+	var excluded []string
+	for _, pod := range pods {
 		namespace, _, _ := strings.Cut(strings.TrimPrefix(pod, "pod "), "/")
-		return s.admits(namespace)
-	})
+		if !s.admits(namespace) {
+			excluded = append(excluded, pod)
+		}
+	}
 	if len(excluded) > 0 {
 		warnings = append(warnings, "These pods stay on the network, but their namespaces may no longer join it, so "+
 			"they cannot start again: "+advice.Some(excluded)+".")

@@ -111,7 +111,10 @@ func hasOneNamespace(spec *networkSpec) bool {
 	return len(names) == 1
 }
 
-func sorted(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
+func sorted(names []string) []string {
+	names = slices.Sorted(slices.Values(names))
+	return slices.Compact(names)
+}
 
 // namespacesOf returns the namespaces that a network lists by name, and whether it admits all namespaces.
 func namespacesOf(spec *networkSpec) (names []string, all bool) {
@@ -232,7 +235,7 @@ func subnetBehind(spec *networkSpec, gateway netip.Addr) (*v2alpha1.NetworkSubne
 func subnetOf(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, address netip.Addr) (*v2alpha1.NetworkSubnet, error) {
 	for i := range spec.Subnets {
 		cidr := spec.Subnets[i].Prefix()
-		if cidr.Contains(address) || cidr.Addr().Is6() && address.Is6() && address.IsLinkLocalUnicast() {
+		if cidr.Contains(address) || (cidr.Addr().Is6() && address.Is6() && address.IsLinkLocalUnicast()) {
 			return &spec.Subnets[i], nil
 		}
 	}

@@ -40,7 +40,7 @@ func (c *Cluster) usersOf(ctx context.Context, name string, network *v2alpha1.Ci
 	})
 	for namespace, pods := range waiting {
 		names, all := namespacesOf(&network.Spec)
-		if all || (names == nil || slices.Contains(names, namespace)) && !excluded()[namespace] {
+		if all || ((names == nil || slices.Contains(names, namespace)) && !excluded()[namespace]) {
 			users = append(users, pods...)
 		}
 	}

@@ -25,6 +25,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
+// This file waits until a network that the command has created works. The network asks each of its nodes for devices
+// with a "wish" in the node's NodeConfig, and the node's agent reports there what has become of the wish.
+//
+// For example, the network asks three nodes for VFs of eth1. Each poll reads the NodeConfigs, and judge gives each
+// node a phase. node-1 has published the VFs, and is ready. node-2 reports that it cannot create them, and has failed,
+// which the command prints at once. node-3 is still creating them, and is waiting, which the command prints only after
+// 20 seconds. When node-3 is ready too and the operator has accepted the network, the command waits 3 seconds and
+// polls once more, in case the new VFs are unhealthy. It then reports that the network is ready on 2 of 3 nodes, and
+// succeeds.
+
 // pollInterval returns the time between two reads of all NodeConfigs.
 func pollInterval(nodes int) time.Duration { return time.Duration(200+5*nodes) * time.Millisecond }
 
@@ -200,7 +210,7 @@ func (p *plan) judge(n *nodeConfig) result {
 	wish := serving.WishOf(n, p.wish)
 	verdict := wish.Judge(&p.Spec)
 	p.refusesNetRaw = p.refusesNetRaw || supply.RefusesNetRaw(p.wish, wish)
-	p.hasNewHardware = p.hasNewHardware || !own.IsParent() && len(wish.NICs) > 0
+	p.hasNewHardware = p.hasNewHardware || (!own.IsParent() && len(wish.NICs) > 0)
 	switch cause := p.whyNoDevices(n, status); {
 	// A skipped PF keeps the VFs that it has, and a parent that exists is published despite its other settings.
 	case nic.State == serving.Failed && (pf.State == v2alpha1.PFFailed || !status.HasDevices):
@@ -280,7 +290,10 @@ func (p *plan) whyNoDevices(n *nodeConfig, status *v2alpha1.WishStatus) string {
 
 // pfStatus returns the zero value if n is nil or the agent does not report the PF.
 func pfStatus(n *nodeConfig, name string) v2alpha1.PFStatus {
-	for _, pf := range cmp.Or(n, &nodeConfig{}).Status.PFs {
+	if n == nil {
+		return v2alpha1.PFStatus{}
+	}
+	for _, pf := range n.Status.PFs {
 		if pf.Name == name {
 			return pf
 		}

@@ -15,7 +15,7 @@ import (
 // Match reports whether a pool filter selects the device. Every field that the filter sets must match, so an empty
 // filter selects every device. A nil filter selects none, and a share is never selected.
 func (i Info) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
-	if f == nil || i.ShareOf != "" || i.PolicyRouted && !f.PolicyRouted {
+	if f == nil || i.ShareOf != "" || (i.PolicyRouted && !f.PolicyRouted) {
 		return false
 	}
 	applied := *f
@@ -59,7 +59,7 @@ func IsSelected(d types.Device, pool *v2alpha1.CiliumNetworkDriverDevicePoolConf
 // pool must allow and name that driver to get such a NIC.
 func (i Info) isDriverAllowedBy(pool *v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
 	isBoundNIC := i.PCI.Driver == v2alpha1.DriverVFIO && !i.isVF()
-	return !isBoundNIC || pool.AllowVFIO && len(pool.Filter.Drivers) > 0
+	return !isBoundNIC || (pool.AllowVFIO && len(pool.Filter.Drivers) > 0)
 }
 
 // ComparePools orders pools by their right to a device that both select. They go by name, but those for wishes come last.

@@ -204,7 +204,7 @@ func read[T any](f func() T) (value T) {
 // Exposes reports whether programs in the pod open the device directly, through RDMA or VFIO device files. Such
 // programs lock the memory that the device accesses.
 func (i Info) Exposes(cfg types.DeviceConfig) bool {
-	return cfg.RDMA && i.Supports("rdma") || cfg.Driver != "" && i.PCI.IOMMUGroup != nil
+	return (cfg.RDMA && i.Supports("rdma")) || (cfg.Driver != "" && i.PCI.IOMMUGroup != nil)
 }
 
 // ExposureOf returns the device files that containers get, or zero if they use only the network interface.

@@ -33,7 +33,7 @@ func CheckRDMAOnly(name string, cfg types.DeviceConfig) error {
 // NeedsExclusiveRDMA reports whether a pool gives pods this RDMA device of a VF or physical NIC only in the kernel's
 // exclusive mode. allowedByFlag is the agent's flag --allow-shared-rdma.
 func NeedsExclusiveRDMA(d rdma.IBDevice, pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, allowedByFlag bool) bool {
-	isAllowed := pool.AllowSharedRDMA || allowedByFlag && pool.Claims == v2alpha1.ClaimsAny
+	isAllowed := pool.AllowSharedRDMA || (allowedByFlag && pool.Claims == v2alpha1.ClaimsAny)
 	return d.Name != "" && !d.Soft && !isAllowed
 }
 

@@ -29,7 +29,7 @@ func (t Traits) Supports(parameter string) bool {
 	if parameter == "rdmaEnv" { // it needs nothing more from the kind
 		parameter = "rdma"
 	}
-	return slices.Contains(t.Parameters, parameter) || parameter == "clock" && IsHardware(t)
+	return slices.Contains(t.Parameters, parameter) || (parameter == "clock" && IsHardware(t))
 }
 
 // IsHardware reports whether the kind's devices have their own driver, queues and clock. An application's own kind

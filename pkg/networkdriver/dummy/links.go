@@ -107,7 +107,7 @@ func (k kernelLinks) list() ([]link, error) {
 // find returns the interface that was created for the device, or nil if it is not on the host.
 func (k kernelLinks) find(h *rtlink.Conn, name string) (netlink.Link, error) {
 	l, err := h.ByName(name)
-	if err != nil || l != nil && k.ownerOf(l) == name {
+	if err != nil || (l != nil && k.ownerOf(l) == name) {
 		return l, err
 	}
 	all, err := h.List() // the interface may have returned from a pod under another name

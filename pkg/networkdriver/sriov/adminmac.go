@@ -26,7 +26,7 @@ import (
 // pinOrClearMAC pins the address of a VF or clears its entry, if its claim needs that. The interface goes down first,
 // because an open one would ask for its address after the reset that follows, and the PF would copy it.
 func (m *Manager) pinOrClearMAC(ctx context.Context, vf *virtFn, d *VFDevice) error {
-	if vf.netdev == nil || !d.onlyPinsMAC() && !d.Original.ClearedMAC {
+	if vf.netdev == nil || (!d.onlyPinsMAC() && !d.Original.ClearedMAC) {
 		return nil
 	}
 	return m.whileDown(ctx, vf, true, func() (err error) {
@@ -56,7 +56,8 @@ func (m *Manager) macToAssign(vf *virtFn, d *VFDevice, cfg types.DeviceConfig, f
 		return cmp.Or(cfg.MAC, d.Original.Link.MAC)
 	case needsPin(vf, d, cfg, found):
 		return cmp.Or(cfg.MAC, d.Original.Link.MAC)
-	case cfg.MACIsDerived && cfg.Driver == "" && (vf.pf.mirrorsMAC() || found.MAC == "" && !checksSpoofing(cfg, found)):
+	case cfg.MACIsDerived && cfg.Driver == "" &&
+		(vf.pf.mirrorsMAC() || (found.MAC == "" && !checksSpoofing(cfg, found))):
 		// The interface can take the address when the interface enters the pod. An administrative address would
 		// cost a driver rebind.
 		return ""

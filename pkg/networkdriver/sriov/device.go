@@ -125,7 +125,7 @@ type Original struct {
 // unbinds reports whether the claim of a prepared VF unbinds its original driver.
 func (d *VFDevice) unbinds() bool {
 	o := d.Original
-	return o.Rebound || o.AssignedMAC != "" && o.Link.Name != "" && !d.onlyPinsMAC()
+	return o.Rebound || (o.AssignedMAC != "" && o.Link.Name != "" && !d.onlyPinsMAC())
 }
 
 // before returns the VF table entry to restore after a claim with the configuration, without the MAC address.

@@ -55,7 +55,7 @@ func (m *Manager) mustBind(vf *virtFn, d *VFDevice, cfg types.DeviceConfig) bool
 	case vf.netdev == nil: // the VF has a driver, so its interface is in the pod
 		return vf.driver == ""
 	}
-	return vf.netdev.mac != d.Original.AssignedMAC || cfg.RDMA && m.sysfs.lacksNodeGUID(vf.addr)
+	return vf.netdev.mac != d.Original.AssignedMAC || (cfg.RDMA && m.sysfs.lacksNodeGUID(vf.addr))
 }
 
 // unbindFor unbinds the VF's driver, and gives the VF the MAC address for the driver that is bound next. mac may be
@@ -140,7 +140,7 @@ func (d *VFDevice) hasLostDriver() bool {
 // [VFDevice.leaveVLANUnbound].
 func (d *VFDevice) restoreDriver(ctx context.Context, releasing *types.DeviceConfig) (*VFDevice, error) {
 	d.manager.binder().DropMinors(d.Addr) // the claim's containers have exited
-	if d.Original == nil || !d.unbinds() && !d.hasLostDriver() {
+	if d.Original == nil || (!d.unbinds() && !d.hasLostDriver()) {
 		return d, nil
 	}
 	restored := *d

@@ -155,7 +155,7 @@ func (m *Manager) decodeRecord(data []byte, from device.Store) (*VFDevice, error
 		// the original driver of a rebound VF. That is safe, because only a driver that matches the VF can be bound
 		// again.
 		isReboundByPod := from != device.ClaimStatus &&
-			(d.Driver == v2alpha1.DriverVFIO || d.Original.Link.Name != "" && nic.IsUserspaceDriver(seen.Driver))
+			(d.Driver == v2alpha1.DriverVFIO || (d.Original.Link.Name != "" && nic.IsUserspaceDriver(seen.Driver)))
 		if !d.Original.Rebound && !isReboundByPod {
 			d.Driver = cmp.Or(seen.Driver, d.Driver)
 		}

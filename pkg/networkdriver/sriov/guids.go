@@ -4,7 +4,6 @@
 package sriov
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -33,7 +32,10 @@ func (p *provisioner) applyGUIDs(ctx context.Context, pf *pfState, t target) fin
 	if err := p.assignGUIDs(ctx, pf, t); err != nil {
 		pf.guidsComplete = false
 		pf.guidFailure = attempt{present, time.Now(), t.failed("", "assign GUIDs from sriov.guidRange: %v", err)}
-		return cmp.Or(t.replaced(ctx), pf.guidFailure.finding)
+		if replaced := t.replaced(ctx); replaced != (finding{}) {
+			return replaced
+		}
+		return pf.guidFailure.finding
 	}
 	pf.guidsComplete = true
 	return finding{}

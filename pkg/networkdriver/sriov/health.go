@@ -43,7 +43,10 @@ func (m *Manager) Examine(ctx context.Context, devices []types.Prepared, fresh b
 			continue
 		}
 		key := cmp.Or(d.PFName, d.Addr) // an InfiniBand PF may have no interface
-		errs[i] = cmp.Or(ctx.Err(), pfErrors[key])
+		errs[i] = ctx.Err()
+		if errs[i] == nil {
+			errs[i] = pfErrors[key]
+		}
 		if errs[i] != nil {
 			continue
 		}

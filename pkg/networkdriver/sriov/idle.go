@@ -103,7 +103,7 @@ func (m *Manager) removeHostFromVLAN(ctx context.Context, d *VFDevice, cfg types
 	}
 	own, err := m.kernel.Addressing(l.index)
 	hasLease := slices.ContainsFunc(own.Addresses, isLearned)
-	if err != nil || !l.Up && !hasLease {
+	if err != nil || (!l.Up && !hasLease) {
 		return false, err
 	}
 	view, err := m.hostNetwork()
@@ -113,7 +113,7 @@ func (m *Manager) removeHostFromVLAN(ctx context.Context, d *VFDevice, cfg types
 	// An interface that goes down loses its routes, so only addresses are left for the next attempt to find.
 	l.Up = false
 	wasInVLAN, err := m.restoreVLAN(ctx, d, cfg, func() error { return m.kernel.Restore(l.index, l.State) })
-	if err != nil || !wasInVLAN && !hasLease {
+	if err != nil || (!wasInVLAN && !hasLease) {
 		return false, err
 	}
 	m.log.Info("Removing what the node has learned on a released VF", "device", d.name(), "interface", l.Name)

@@ -17,6 +17,18 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 )
 
+// This file prepares a VF for a claim. For example, the claim asks for VLAN 100 and a rate limit, and gets VF 3 of
+// eth1. The VF's interface is up, and someone has left the VF in VLAN 20.
+//
+// Setup takes ownership of the VF, and prepare takes a snapshot of it, so that Free can restore VLAN 20 later. It
+// reads the PF's "VF table", which "ip link show eth1" prints with one entry for each VF. It sets the VF's interface
+// down, so that the host does not join VLAN 100, and writes the VLAN and the rate into the entry. If the claim asks
+// for a driver such as vfio-pci, prepare binds that driver next. It then reads the entry again. If the PF has applied
+// another rate that rounding does not explain, undoSetup restores the entry, and Setup fails.
+//
+// Setup can run again for a VF that is already prepared. If the VF was recreated in between, it is a new "incarnation"
+// at the same PCI address, and adoptRecreated updates the snapshot.
+
 // Setup implements [device.Extended]. It takes ownership of the VF on the node, and sets the requested VLAN or clears
 // any existing one.
 func (d *VFDevice) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {

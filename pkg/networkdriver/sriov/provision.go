@@ -20,6 +20,18 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
+// This file gives a PF the MTU and the number of VFs of its entry in the config. For example, the entry of eth1 has
+// mtu: 9000 and vfCount: 4, and the PF has the MTU 1500 and no VFs. Each scan calls provision, which lets apply run in
+// the background and reports the "findings" so far. A finding is a state of the PF, such as Waiting, with a message.
+//
+// The MTU comes first. The agent refuses to raise it if eth1 is part of the node's own network, and otherwise waits
+// until the change disturbs no pod. The agent then writes 4 to sriov_numvfs. If the kernel refuses, the agent reports
+// the same finding for 30 seconds before it tries again.
+//
+// Later an administrator writes 0 to sriov_numvfs. The agent remembers that it has applied this configuration to this
+// interface, so it only reports the difference, unless the entry allows a resize. If the PF's driver restarts instead,
+// eth1 gets a new index. That is a new "application" of the entry, and the agent creates the VFs again.
+
 // retryInterval is the minimum time between attempts to create VFs or to set an MTU.
 const retryInterval = 30 * time.Second
 

@@ -25,7 +25,7 @@ func (d *VFDevice) Free(ctx context.Context, cfg types.DeviceConfig) error {
 func (d *VFDevice) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLink device.RestoreLink) error {
 	restored, err := d.restoreDriver(ctx, &cfg)
 	// An earlier attempt may have bound the driver, and then failed.
-	isNewLink := restored != d || d.hasLink() && d.manager.drivers.originals.Of(d.Addr) != nil
+	isNewLink := restored != d || (d.hasLink() && d.manager.drivers.originals.Of(d.Addr) != nil)
 	if err == nil && isNewLink && restoreLink != nil {
 		err = restoreLink(restored)
 	}

@@ -133,7 +133,7 @@ func roundedRate(has int, want *int) *int {
 	return &has
 }
 
-func asWanted[T comparable](now, want *T) bool { return want == nil || now != nil && *now == *want }
+func asWanted[T comparable](now, want *T) bool { return want == nil || (now != nil && *now == *want) }
 
 func onOff(b *bool) string {
 	switch {

@@ -5,7 +5,6 @@ package sriov
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -102,7 +101,12 @@ func (s *stackedLinks) unknown() (indexes []int, searched []netnamespace.ID) {
 func (s *stackedLinks) knowsAny() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Contains(slices.Collect(maps.Values(s.shared)), false)
+	for _, isShared := range s.shared {
+		if !isShared {
+			return true
+		}
+	}
+	return false
 }
 
 // learn stores the result of a search, for the cached interfaces and for those in indexes that have had no event. After
@@ -167,5 +171,10 @@ func (m *Manager) checkUnshared(ctx context.Context, index int) error {
 }
 
 func containsAll(all, some []netnamespace.ID) bool {
-	return !slices.ContainsFunc(some, func(id netnamespace.ID) bool { return !slices.Contains(all, id) })
+	for _, id := range some {
+		if !slices.Contains(all, id) {
+			return false
+		}
+	}
+	return true
 }

@@ -105,7 +105,7 @@ func (c *pfConfig) fill(wish v2alpha1.SRIOVDeviceConfig) {
 // pathOf returns the path of one of the entry's fields, or of the entry itself if the field is empty.
 func (t target) pathOf(field string) string {
 	entry := t.entry
-	if t.want.wishedMTU && field == "mtu" || t.want.wishedCount && (field == "vfCount" || field == "resize") {
+	if (t.want.wishedMTU && field == "mtu") || (t.want.wishedCount && (field == "vfCount" || field == "resize")) {
 		entry = wishes.PFEntry
 	}
 	return strings.TrimSuffix(entry+"."+field, ".")

@@ -68,9 +68,12 @@ func (h *hider) review(s *types.Snapshot, seen []seenVF, read *readings, view *h
 	}
 	h.seen = seen
 	before := h.managers.VFs()
-	covered := slices.DeleteFunc(slices.Clone(before), func(addr string) bool {
-		return h.prepared == nil || !h.prepared(device.PCIName(addr))
-	})
+	var covered []string
+	for _, addr := range before {
+		if h.prepared != nil && h.prepared(device.PCIName(addr)) {
+			covered = append(covered, addr)
+		}
+	}
 	for _, addr := range read.future {
 		// A VF is listed before it is readable. Any other device at that address shows that the prediction is wrong.
 		isSeen := slices.ContainsFunc(seen, func(vf seenVF) bool { return vf.addr == addr })
@@ -101,7 +104,7 @@ func (h *hider) review(s *types.Snapshot, seen []seenVF, read *readings, view *h
 		}
 		isSpare := func() bool { return h.isSpare(vf, view, hasOtherRoute) }
 		isCovered := hidesAll(pool) && (slices.Contains(before, vf.addr) || isSpare())
-		if isCovered || hidesPrepared(pool) && h.isPrepared(vf.virtFn) {
+		if isCovered || (hidesPrepared(pool) && h.isPrepared(vf.virtFn)) {
 			covered = append(covered, vf.addr)
 		}
 		if p, found := h.examine(s, vf, view, pool, isCovered, isSpare); found {

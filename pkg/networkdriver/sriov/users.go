@@ -92,7 +92,11 @@ func (p *provisioner) usersOf(ctx context.Context, addr string) (users []string,
 		if err != nil {
 			return nil, fmt.Errorf("read VF %d: %w", ids[vfAddr], err)
 		}
-		if user := cmp.Or(p.userOf(vf), p.rdmaUserOf(vf, rdmaUsers)); user != "" {
+		user := p.userOf(vf)
+		if user == "" {
+			user = p.rdmaUserOf(vf, rdmaUsers)
+		}
+		if user != "" {
 			users = append(users, fmt.Sprintf("VF %d: %s", vf.id, user))
 		} else if vf.netdev != nil {
 			if err := p.checkSafeToReset(vf, view); err != nil {

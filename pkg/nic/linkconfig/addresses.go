@@ -182,7 +182,7 @@ func (c *Config) relabel(a address, name string) {
 func (c *Config) addAddress(conn *rtlink.Conn, a address, have []address) error {
 	const create = unix.NLM_F_CREATE | unix.NLM_F_EXCL
 	isSource := slices.ContainsFunc(c.Routes, func(r route) bool { return r.ip(unix.RTA_PREFSRC) == a.local() })
-	if a.family() == unix.AF_INET || !isSource && !c.inPod {
+	if a.family() == unix.AF_INET || (!isSource && !c.inPod) {
 		return conn.Request(unix.RTM_NEWADDR, create, a)
 	}
 	for _, other := range have {

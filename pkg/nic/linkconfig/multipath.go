@@ -163,7 +163,12 @@ func (t routing) removeHops(recorded hopSet) error {
 	if err != nil || !slices.ContainsFunc(now.Hops, isOwn) {
 		return err
 	}
-	others := slices.DeleteFunc(slices.Clone(now.Hops), func(h hop) bool { return h.Own || t.isDown(h.message) })
+	var others []hop
+	for _, h := range now.Hops {
+		if !h.Own && !t.isDown(h.message) {
+			others = append(others, h)
+		}
+	}
 	if len(others) == 0 {
 		return t.send(unix.RTM_DELROUTE, 0, now)
 	}

@@ -44,7 +44,7 @@ func (n neighbor) isConfigured(linkFlags uint32) bool {
 	}
 	return n.Header[neighborFlags]&(unix.NTF_PROXY|unix.NTF_EXT_LEARNED) != 0 || n.number(netlink.NDA_FLAGS_EXT) != 0 ||
 		n.state() == unix.NUD_PERMANENT ||
-		n.state() == unix.NUD_NOARP && n.Header[neighborType] == unix.RTN_UNICAST && linkFlags&unix.IFF_NOARP == 0
+		(n.state() == unix.NUD_NOARP && n.Header[neighborType] == unix.RTN_UNICAST && linkFlags&unix.IFF_NOARP == 0)
 }
 
 // dumpNeighbors returns the ARP and NDP entries of all links, including the proxy entries.
@@ -127,10 +127,14 @@ func readMACs(conn *rtlink.Conn, link *netlink.LinkAttrs) ([]net.HardwareAddr, e
 			static[f[4]] = f[3] != "0"
 		}
 	}
-	macs = slices.DeleteFunc(macs, func(mac net.HardwareAddr) bool {
-		return mac[0]&1 != 0 && !static[hex.EncodeToString(mac)] || slices.Equal(mac, link.HardwareAddr)
-	})
-	return append([]net.HardwareAddr(nil), macs...), nil
+	var added []net.HardwareAddr
+	for _, mac := range macs {
+		isJoinedGroup := mac[0]&1 != 0 && !static[hex.EncodeToString(mac)]
+		if !isJoinedGroup && !slices.Equal(mac, link.HardwareAddr) {
+			added = append(added, mac)
+		}
+	}
+	return added, nil
 }
 
 // AddMACs adds the link's additional MAC addresses. It continues after a failure.

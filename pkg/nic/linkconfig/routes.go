@@ -94,7 +94,7 @@ func (r route) inTable(table uint32) route {
 func (r route) isAutomatic() bool {
 	to := r.to().Addr()
 	return r.byKernel() && (r.table() == unix.RT_TABLE_LOCAL ||
-		r.table() == unix.RT_TABLE_MAIN && to.Is6() && to.IsLinkLocalUnicast())
+		(r.table() == unix.RT_TABLE_MAIN && to.Is6() && to.IsLinkLocalUnicast()))
 }
 
 // equal compares two routes apart from their links and lifetimes.
@@ -203,7 +203,7 @@ func (c *Config) AddRoutes(conn *rtlink.Conn, index int) error {
 	// last.
 	for _, direct := range []bool{true, false} {
 		for _, r := range c.Routes {
-			if r.gateway().IsValid() == direct || r.IsBranch && !c.inPod {
+			if r.gateway().IsValid() == direct || (r.IsBranch && !c.inPod) {
 				continue
 			}
 			if err := t.add(r); err != nil {

@@ -86,7 +86,7 @@ func (all *Leftovers) Run(ctx context.Context) {
 				all.remove(l)
 			}
 		}
-		if len(leftovers) == 0 && !concurrency.Wait(ctx, changed) || !concurrency.Sleep(ctx, reviewInterval) {
+		if (len(leftovers) == 0 && !concurrency.Wait(ctx, changed)) || !concurrency.Sleep(ctx, reviewInterval) {
 			return
 		}
 	}

@@ -6,7 +6,6 @@
 package vfio
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -230,11 +229,15 @@ func (b Binder) useByNode(addr, driver string, readHost func() (*hostnet.View, e
 		return "", err
 	}
 	for _, file := range files {
-		text, readErr := sysfs.Attribute(file)
+		text, err := sysfs.Attribute(file)
+		if err != nil {
+			return "", err
+		}
 		index, err := strconv.Atoi(text)
+		if err != nil {
+			return "", err
+		}
 		switch address := view.AddressOf(index); {
-		case err != nil:
-			return "", cmp.Or(readErr, err)
 		case view.Reason(index) != "":
 			return "it " + view.Reason(index), nil
 		case address.IsValid():

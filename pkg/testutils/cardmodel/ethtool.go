@@ -167,7 +167,7 @@ func (n *Node) setNumbers(l *Link, setting *numbers, w words) error {
 	if setting == t.channels && !t.isTableSet {
 		t.spread()
 	}
-	needsRestart := setting == t.channels || setting == t.rings && l.Up
+	needsRestart := setting == t.channels || (setting == t.rings && l.Up)
 	if !n.Card.QueuesRestart || !needsRestart || slices.Equal(before, setting.values) {
 		return nil
 	}
@@ -195,7 +195,7 @@ func (n *Node) getRSS(l *Link, w words) {
 	w.put(rxfhTableSize, rssTableSize)
 	w.put(rxfhKeySize, rssKeySize)
 	w[4*rxfhFunction] = toeplitz
-	if wantsOnlySizes || n.Card.HidesRSSWhileDown && !l.Up {
+	if wantsOnlySizes || (n.Card.HidesRSSWhileDown && !l.Up) {
 		return
 	}
 	for i, queue := range l.tuning.table {

@@ -50,7 +50,7 @@ func (n *Node) set(vf int, kind Setting, uses map[Setting]bool, change func(*Ent
 	}
 	f := n.vfs[vf]
 	for _, s := range []Setting{QinQ, Priority, MinRate, kind} {
-		if errno := n.Card.Refuses[s]; errno != 0 && (uses[s] || uses == nil && s == kind) {
+		if errno := n.Card.Refuses[s]; errno != 0 && (uses[s] || (uses == nil && s == kind)) {
 			return errno
 		}
 	}

@@ -35,7 +35,10 @@ func (s Socket) repeat(link string, frames []Frame, more func() bool) error {
 	if err != nil {
 		return err
 	}
-	family := map[Socket]int{Packet: unix.AF_PACKET, Bypass: unix.AF_PACKET, XDP: unix.AF_XDP}[s]
+	family := unix.AF_PACKET
+	if s == XDP {
+		family = unix.AF_XDP
+	}
 	fd, err := unix.Socket(family, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("open the %s socket: %w", s, err)

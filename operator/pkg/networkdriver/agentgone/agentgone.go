@@ -119,7 +119,8 @@ func (r *reconciler) Reconcile(ctx context.Context, request reconcile.Request) (
 	}
 	ready := meta.FindStatusCondition(*conditions, v2alpha1.ConditionReady)
 	// Keep any other Ready=False reason. The agent reported a real problem, which also makes its pod not ready.
-	if isReady(pods.Items) || ready != nil && ready.Status != metav1.ConditionTrue && ready.Reason != reasonAgentStopped {
+	if isReady(pods.Items) ||
+		(ready != nil && ready.Status != metav1.ConditionTrue && ready.Reason != reasonAgentStopped) {
 		r.forget(node)
 		return reconcile.Result{}, nil
 	}

@@ -59,7 +59,13 @@ func (a *announcer) announce(n *network, found conflicts) time.Duration {
 		a.record(n, usedUpFinding(found.usedUp))
 	}
 	done.usedUp = found.usedUp
-	for batch := range slices.Chunk(slices.DeleteFunc(slices.Clone(found.shared), done.shared.Has), maxNamed) {
+	var unannounced []netip.Addr
+	for _, addr := range found.shared {
+		if !done.shared.Has(addr) {
+			unannounced = append(unannounced, addr)
+		}
+	}
+	for batch := range slices.Chunk(unannounced, maxNamed) {
 		if !done.limiter.Allow() {
 			return eventInterval
 		}

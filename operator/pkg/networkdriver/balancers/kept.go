@@ -36,7 +36,8 @@ func (t *Tracker) Addresses(networks []network) (_ Addresses, isKnown bool) {
 
 // Only returns the addresses that pass the test.
 func (a Addresses) Only(test func(netip.Addr) bool) Addresses {
-	return Addresses{slices.DeleteFunc(slices.Clone(a.entries), func(e entry) bool { return !test(e.addr) })}
+	entries := slices.Clone(a.entries)
+	return Addresses{slices.DeleteFunc(entries, func(e entry) bool { return !test(e.addr) })}
 }
 
 // Has reports whether the address is among them.

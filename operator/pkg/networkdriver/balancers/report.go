@@ -79,7 +79,7 @@ func (v view) keepsCondition(n *network) bool {
 	if v.needsClaims(n) {
 		state = v.claims
 	}
-	if state == summaries.Unanswered || v.services == summaries.Refused && len(n.Status.LoadBalancerAddresses) > 0 {
+	if state == summaries.Unanswered || (v.services == summaries.Refused && len(n.Status.LoadBalancerAddresses) > 0) {
 		return true
 	}
 	return state.MayRecover() && meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionLoadBalancerConflict)

@@ -98,7 +98,10 @@ func (v view) differsFor(n *network, other view) bool {
 	if v.needsClaims(n) && (v.claims != other.claims || !slices.Equal(v.inClaims[n.Name], other.inClaims[n.Name])) {
 		return true
 	}
-	return slices.ContainsFunc(n.Spec.Subnets, func(s v2alpha1.NetworkSubnet) bool {
-		return !slices.Equal(v.within(s.Prefix()), other.within(s.Prefix()))
-	})
+	for _, s := range n.Spec.Subnets {
+		if !slices.Equal(v.within(s.Prefix()), other.within(s.Prefix())) {
+			return true
+		}
+	}
+	return false
 }

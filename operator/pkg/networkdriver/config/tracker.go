@@ -20,6 +20,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 )
 
+// This file keeps track of which node configs need a write. For example, the cluster config fabric selects the new
+// node node-1. The node's event arrives in a batch, and apply makes the node's row pending. Once the node config is
+// created, wrote stores the API server's answer, say with the resource version 10, so the row is in sync before the
+// watch reports the object. If the watch still delivers version 9, observe ignores it.
+//
+// Someone then edits the node config's spec. The row becomes pending again, and that counts as "drift", because the
+// desired state has not changed. If fabric becomes invalid instead, the node config is "frozen": it stays, but is no
+// longer updated.
+
 // tracker holds the desired and the actual node configs, and derives from them what must be written. It consumes watch
 // events and the outcome of each write, and maintains the StateDB tables.
 type tracker struct {
@@ -202,7 +211,7 @@ func (l *tracker) observeListing(list *listing) []string {
 		}
 	}
 	for name, known := range l.actual {
-		if _, ok := seen[name]; ok || !rewound && older(list.resourceVersion, known.ResourceVersion) {
+		if _, ok := seen[name]; ok || (!rewound && older(list.resourceVersion, known.ResourceVersion)) {
 			continue
 		}
 		delete(l.actual, name)

@@ -91,14 +91,18 @@ func (w *wishList) forNode(node labels.Set, actual *nodeConfig) (wishes []v2alph
 		}
 	}
 	if actual != nil {
-		kept := slices.DeleteFunc(slices.Clone(actual.Wishes), func(old v2alpha1.Wish) bool {
-			return !w.listed.Has(old.Pool) || slices.Contains(actual.SpecPools, old.Pool) ||
+		kept := sets.New[string]()
+		for _, old := range actual.Wishes {
+			hasPool := slices.Contains(actual.SpecPools, old.Pool) ||
 				slices.ContainsFunc(wishes, func(now v2alpha1.Wish) bool { return now.Pool == old.Pool })
-		})
+			if w.listed.Has(old.Pool) && !hasPool {
+				kept.Insert(old.Key)
+			}
+		}
 		next := 0
 		for _, old := range actual.Wishes {
 			isOld := func(other v2alpha1.Wish) bool { return other.Key == old.Key }
-			if slices.ContainsFunc(kept, isOld) {
+			if kept.Has(old.Key) {
 				wishes = slices.Insert(wishes, next, old)
 			}
 			next = max(next, slices.IndexFunc(wishes, isOld)+1)

@@ -144,7 +144,7 @@ func (m *model) putGroup(name string, group *string) {
 	if group != nil {
 		value = *group
 	}
-	if n := m.nodes[name]; n == nil && value != "" || n != nil && n.group != value {
+	if n := m.nodes[name]; (n == nil && value != "") || (n != nil && n.group != value) {
 		m.touch(name).group = value
 	}
 }

@@ -105,6 +105,7 @@ type addressIndex struct {
 	// claims counts the addresses in use, by network and claim UID.
 	claims map[string]map[string]int
 	// spans has a range in each IP family around all addresses that a network has had since it last had none.
+	// The inner key is true for IPv6.
 	spans map[string]map[bool]netipx.IPRange
 	// subscribers are called for each address that is added, changed or deleted.
 	subscribers []func(*address)

@@ -75,10 +75,9 @@ func (m *metrics) setAgentGone(node string, isGone bool) {
 func (m *metrics) set(network *v2alpha1.CiliumNetworkDriverNetwork) {
 	label := m.relabel(network.Name, network.UID)
 	conditions := network.Status.Conditions
-	number := map[bool]float64{true: 1}
 	m.servingNodes.WithLabelValues(label).Set(float64(ptr.Deref(network.Status.ServingNodes, 0)))
-	m.stalled.WithLabelValues(label).Set(number[meta.IsStatusConditionTrue(conditions, v2alpha1.ConditionStalled)])
-	m.down.WithLabelValues(label).Set(number[serving.IsDown(conditions)])
+	m.stalled.WithLabelValues(label).Set(oneIf(meta.IsStatusConditionTrue(conditions, v2alpha1.ConditionStalled)))
+	m.down.WithLabelValues(label).Set(oneIf(serving.IsDown(conditions)))
 	type series struct{ family, state string }
 	sums := map[series]float64{}
 	for _, s := range network.Status.Subnets {
@@ -137,4 +136,11 @@ func (m *metrics) deleteSeries(label string) {
 	for _, g := range m.ofNetworks() {
 		g.DeletePartialMatch(prometheus.Labels{"network": label})
 	}
+}
+
+func oneIf(condition bool) float64 {
+	if condition {
+		return 1
+	}
+	return 0
 }

@@ -106,8 +106,12 @@ func sharesSubnetWith(network *v2alpha1.CiliumNetworkDriverNetwork) networkFilte
 		own = append(own, s.Prefix())
 	}
 	return func(other *v2alpha1.CiliumNetworkDriverNetwork) bool {
-		return slices.ContainsFunc(other.Spec.Subnets,
-			func(s v2alpha1.NetworkSubnet) bool { return slices.ContainsFunc(own, s.Prefix().Overlaps) })
+		for _, s := range other.Spec.Subnets {
+			if slices.ContainsFunc(own, s.Prefix().Overlaps) {
+				return true
+			}
+		}
+		return false
 	}
 }
 

@@ -237,7 +237,7 @@ func (in *cluster) candidates(recorded owners) (map[string]netpolicy.Network, ma
 		for _, u := range all {
 			sameVM := netpolicy.VMOf(u.pod) != "" && netpolicy.VMOf(u.pod) == netpolicy.VMOf(first.pod) && u.namespace == first.namespace
 			uids = append(uids, string(u.Pod))
-			disputed = disputed || u.Pod != first.Pod && !sameVM
+			disputed = disputed || (u.Pod != first.Pod && !sameVM)
 		}
 		network := networks[at.network]
 		if network.Used == nil {

@@ -4,7 +4,6 @@
 package policies
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -126,7 +125,9 @@ func (in *cluster) unenforcedPod(p *netpolicy.Policy, attachments netpolicy.Atta
 		device := netpolicy.Device{Network: m.Network, Attachment: m.attachment}
 		if err := attachments.Gap([]*netpolicy.Policy{p}, m.pod, device); err != nil {
 			message := fmt.Sprintf("Pod %s is not protected: %v", m.name, err)
-			first = min(cmp.Or(first, message), message)
+			if first == "" || message < first {
+				first = message
+			}
 		}
 	}
 	return first

@@ -81,15 +81,18 @@ func (x *Index) handler(mgr manager.Manager, set func(name string, o client.Obje
 		if err := mgr.GetClient().List(ctx, networks, client.UnsafeDisableDeepCopy); err != nil {
 			mgr.GetLogger().Error(err, "Cannot list networks")
 		}
-		affected := slices.DeleteFunc(networks.Items, func(n v2alpha1.CiliumNetworkDriverNetwork) bool {
-			return !slices.ContainsFunc(pools, concerns(&n.Spec))
-		})
+		var affected []*v2alpha1.CiliumNetworkDriverNetwork
+		for i := range networks.Items {
+			if n := &networks.Items[i]; slices.ContainsFunc(pools, concerns(&n.Spec)) {
+				affected = append(affected, n)
+			}
+		}
 		x.mu.RLock()
 		delay := serving.BatchDelay(len(x.nodes.byName)) + time.Duration(len(affected))*delayPerNetwork
 		x.mu.RUnlock()
-		for i := range affected {
-			request := reconcile.Request{NamespacedName: client.ObjectKeyFromObject(&affected[i])}
-			if meta.IsStatusConditionTrue(affected[i].Status.Conditions, v2alpha1.ConditionStalled) {
+		for _, n := range affected {
+			request := reconcile.Request{NamespacedName: client.ObjectKeyFromObject(n)}
+			if meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionStalled) {
 				q.Add(request) // Flux would fail the very commit that repairs the network's config.
 			} else {
 				q.AddAfter(request, delay)
@@ -154,7 +157,7 @@ func (x *Index) setNode(name string, o client.Object) (changed []string) {
 		now = o.(*nodeconfigs.NodeConfig).Verdicts
 		x.nodes.add(name, now)
 	}
-	for _, pool := range slices.AppendSeq(slices.Collect(maps.Keys(before.Pools)), maps.Keys(now.Pools)) {
+	for _, pool := range keysOfBoth(before.Pools, now.Pools) {
 		was, had := before.Pools[pool]
 		if is, has := now.Pools[pool]; had != has || was != is || before.Driver != now.Driver ||
 			before.Unsupported != now.Unsupported ||
@@ -163,7 +166,7 @@ func (x *Index) setNode(name string, o client.Object) (changed []string) {
 			changed = append(changed, pool)
 		}
 	}
-	for _, key := range slices.AppendSeq(slices.Collect(maps.Keys(before.Wishes)), maps.Keys(now.Wishes)) {
+	for _, key := range keysOfBoth(before.Wishes, now.Wishes) {
 		if before.Driver != now.Driver || !reflect.DeepEqual(before.Wishes[key], now.Wishes[key]) {
 			changed = append(changed, key)
 		}
@@ -184,7 +187,13 @@ func (x *Index) setConfig(name string, o client.Object) (changed []string) {
 	if reflect.DeepEqual(before, now) {
 		return nil
 	}
-	return slices.AppendSeq(slices.Collect(maps.Keys(before.pools)), maps.Keys(now.pools))
+	return keysOfBoth(before.pools, now.pools)
+}
+
+// keysOfBoth returns the keys of two maps. A key that both have appears twice.
+func keysOfBoth[V any](a, b map[string]V) []string {
+	keys := slices.Collect(maps.Keys(a))
+	return slices.AppendSeq(keys, maps.Keys(b))
 }
 
 // summarize skips what it cannot decode, because the ClusterConfig's own status reports that.
@@ -239,15 +248,19 @@ func (x *Index) Tally(spec *networkSpec, withoutSubnet sets.Set[string]) *servin
 	for _, name := range slices.Sorted(maps.Keys(x.configs)) {
 		c := x.configs[name]
 		for pool, isOnNodes := range c.pools {
-			if isAllowed(pool) && (!c.isReady || isOnNodes && tally.Nodes() == 0) {
-				tally.Pending = cmp.Or(tally.Pending, "ClusterConfig "+name+" has its pool, but is not in effect")
+			isPending := !c.isReady || (isOnNodes && tally.Nodes() == 0)
+			if isAllowed(pool) && isPending && tally.Pending == "" {
+				tally.Pending = "ClusterConfig " + name + " has its pool, but is not in effect"
 			}
 		}
 	}
 	allowed := spec.AllowedPools()
-	missing := slices.DeleteFunc(slices.Clone(allowed), func(pool string) bool {
-		return x.driverOf(func(name string) bool { return name == pool }) != ""
-	})
+	var missing []string
+	for _, pool := range allowed {
+		if x.driverOf(func(name string) bool { return name == pool }) == "" {
+			missing = append(missing, pool)
+		}
+	}
 	switch {
 	case len(missing) > 0:
 		tally.NoPool = problem.Sprintf("no config has the pool %s", strings.Join(missing, ", ")).

@@ -26,6 +26,16 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
 )
 
+// This file runs the plan of one network, and deletes the prefix sets that are no longer needed. For example, the
+// network fabric has the perNode subnet 10.0.0.0/16 with prefixes of /24, and node-1 joins the cluster. The first pass
+// creates the node's set with a request for a prefix, say 10.0.3.0/24. That write causes a second pass, which assigns
+// the prefix.
+//
+// Later node-1 is deleted. The next pass notes the time, and further passes follow at least every 15 seconds. The set
+// is deleted once the grace period is over and no pod on node-1 has an address any more. If the node returns before
+// that, it keeps its prefix. The same happens to all sets of a network that is deleted, or loses its perNode subnets.
+// A set without the label that marks it as generated belongs to the administrator, and is never deleted.
+
 const (
 	// batchDelay is how long changes are collected before a network is planned again.
 	batchDelay = 500 * time.Millisecond
@@ -150,7 +160,7 @@ func (c *Controller) load(ctx context.Context, s *state) error {
 }
 
 // poolsOf includes the pools that the agent has not reported yet, or PrefixesAssigned would be True without that node.
-// The attribute of a wish stands for the devices of a network that names its NIC.
+// A network that names its NIC asks the node for devices with a wish, and the wish's attribute stands for them.
 func poolsOf(config *nodeconfigs.NodeConfig) []string {
 	pools := slices.Collect(maps.Keys(config.Verdicts.Pools))
 	for _, pool := range config.Status.Pools {
@@ -170,14 +180,19 @@ func (c *Controller) deleteUnneeded(ctx context.Context, s state) (remain bool, 
 	isPerNode := s.network.Spec.HasPerNodeSubnets()
 	var errs []error
 	for name, set := range s.sets {
-		if _, exists := s.nodes[name]; exists && isPerNode || !isGenerated(set) {
-			continue
+		if !isGenerated(set) {
+			continue // The operator deletes only generated sets.
+		}
+		if _, nodeExists := s.nodes[name]; nodeExists && isPerNode {
+			continue // The node still needs its set.
 		}
 		since[name] = c.unneededSince[s.network.Name][name]
 		if since[name].IsZero() {
 			since[name] = time.Now()
 		}
-		if time.Since(since[name]) < c.GracePeriod || len(s.used[name]) > 0 || len(errs) == maxWrites {
+		isInGracePeriod := time.Since(since[name]) < c.GracePeriod
+		hasAddresses := len(s.used[name]) > 0
+		if isInGracePeriod || hasAddresses || len(errs) == maxWrites {
 			continue
 		}
 		err := c.client.Delete(ctx, set.DeepCopy(), client.Preconditions{ResourceVersion: &set.ResourceVersion})

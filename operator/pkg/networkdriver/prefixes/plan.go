@@ -92,7 +92,8 @@ func plan(s state) ([]write, Report) {
 		}
 	}
 	p.holders = newHolders(s, func(prefix netip.Prefix) bool { return p.subnetOf(prefix) != nil })
-	names := slices.AppendSeq(slices.Collect(maps.Keys(s.nodes)), maps.Keys(s.sets))
+	names := slices.Collect(maps.Keys(s.nodes))
+	names = slices.AppendSeq(names, maps.Keys(s.sets))
 	slices.Sort(names)
 	var problems []fault
 	for _, name := range slices.Compact(names) {
@@ -113,7 +114,10 @@ func plan(s state) ([]write, Report) {
 func condition(kind string, generation int64, problems []fault) metav1.Condition {
 	c := metav1.Condition{Type: kind, Status: metav1.ConditionTrue, Reason: reasonAssigned, ObservedGeneration: generation}
 	if len(problems) > 0 {
-		first := problems[max(0, slices.IndexFunc(problems, func(p fault) bool { return p.reason != reasonPending }))]
+		first := problems[0]
+		if i := slices.IndexFunc(problems, func(p fault) bool { return p.reason != reasonPending }); i >= 0 {
+			first = problems[i]
+		}
 		c.Status = metav1.ConditionFalse
 		c.Reason = first.reason
 		c.Message = first.message
@@ -170,9 +174,13 @@ func (p *planner) needsOf(n node) (needs [][]*subnet) {
 		allowed = []string{wish.Attribute}
 	}
 	for _, s := range p.subnets {
-		if !s.Selects(n.labels) || !slices.ContainsFunc(n.pools, func(pool string) bool {
-			return pool == s.Pool || s.Pool == "" && (len(allowed) == 0 || slices.Contains(allowed, pool))
-		}) {
+		isOnPool := func(pool string) bool {
+			if pool == s.Pool {
+				return true
+			}
+			return s.Pool == "" && (len(allowed) == 0 || slices.Contains(allowed, pool))
+		}
+		if !s.Selects(n.labels) || !slices.ContainsFunc(n.pools, isOnPool) {
 			continue
 		}
 		i := slices.IndexFunc(needs, func(group []*subnet) bool {
@@ -196,11 +204,17 @@ func (p *planner) request(set *prefixSet, needs [][]*subnet) (problems []fault) 
 		met = append(met, s)
 		return s == nil && isGenerated(set)
 	})
+	isMet := func(s *subnet) bool { return slices.Contains(met, s) }
 	for _, group := range needs {
-		if slices.ContainsFunc(group, func(s *subnet) bool { return slices.Contains(met, s) }) {
+		if slices.ContainsFunc(group, isMet) {
 			continue
 		}
-		carved := slices.DeleteFunc(slices.Clone(group), func(s *subnet) bool { return s.Source() != v2alpha1.PrefixCarved })
+		var carved []*subnet
+		for _, s := range group {
+			if s.Source() == v2alpha1.PrefixCarved {
+				carved = append(carved, s)
+			}
+		}
 		switch prefix, ok := p.choose(set, carved); {
 		case ok:
 			spec.Prefixes = append(spec.Prefixes, v2alpha1.NodePrefix{CIDR: prefix.String()})

@@ -8,7 +8,6 @@
 package runner
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -30,7 +29,10 @@ func Restart(ctx context.Context, log *slog.Logger, health cell.Health, term fun
 	delays := concurrency.NewBackoff(minRestartDelay, maxRestartDelay)
 	for {
 		start := time.Now()
-		err := cmp.Or(term(ctx, health), errEnded)
+		err := term(ctx, health)
+		if err == nil {
+			err = errEnded
+		}
 		if ctx.Err() != nil {
 			return
 		}

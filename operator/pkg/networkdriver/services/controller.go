@@ -237,7 +237,7 @@ func (c *controller) endpoints(service *corev1.Service, t target, watch *namespa
 	var endpoints []*corev1.Pod
 	anyRunning := false
 	for _, pod := range watch.selected(t.selector) {
-		anyRunning = anyRunning || pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp == nil
+		anyRunning = anyRunning || (pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp == nil)
 		endpoints = append(endpoints, endpointPods(pod, watch.devices(pod, t.network))...)
 	}
 	if anyRunning && len(endpoints) == 0 {

@@ -18,7 +18,7 @@ func endpointPods(pod *corev1.Pod, devices []claimdevices.Device) []*corev1.Pod 
 	works := map[netip.Addr]bool{}
 	for _, d := range devices {
 		for _, addr := range d.Addresses {
-			works[addr] = works[addr] || d.Attached && d.Healthy
+			works[addr] = works[addr] || (d.Attached && d.Healthy)
 		}
 	}
 	copies := make([]*corev1.Pod, 0, len(works))

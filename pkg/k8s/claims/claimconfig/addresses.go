@@ -71,7 +71,7 @@ func (c DeviceConfig) addressing() *Network {
 		*n = *c.Joined
 		n.Addresses = nil
 		n.Routes = nil
-	case c.Joined != nil || len(c.Addresses) == 0 && len(c.Routes) == 0 && !c.KeepAddresses && !c.setsInterface():
+	case c.Joined != nil || (len(c.Addresses) == 0 && len(c.Routes) == 0 && !c.KeepAddresses && !c.setsInterface()):
 		return includingLease(c.Joined)
 	}
 	for _, a := range c.Addresses {

@@ -173,8 +173,10 @@ func (c CNIConfig) check() error {
 		return fmt.Errorf("sourceRouting.table: must be 1 to %d, but not the main or local table", maxCNITable)
 	}
 	for i, r := range c.Routes {
-		if !isWellFormed(r) || r != (Route{To: r.To, Via: r.Via, Metric: r.Metric, Table: r.Table}) ||
-			r.Via.IsValid() && (r.Via.Is4() != r.To.Addr().Is4() || isNoRouter(r.Via) && !r.Via.IsUnspecified()) {
+		hasOtherFields := r != Route{To: r.To, Via: r.Via, Metric: r.Metric, Table: r.Table}
+		viaHasOtherFamily := r.Via.IsValid() && r.Via.Is4() != r.To.Addr().Is4()
+		viaIsNoRouter := r.Via.IsValid() && isNoRouter(r.Via) && !r.Via.IsUnspecified()
+		if !isWellFormed(r) || hasOtherFields || viaHasOtherFamily || viaIsNoRouter {
 			return fmt.Errorf("routes[%d]: needs a subnet in to, and may have a router of its family in via, a metric, "+
 				"and a table up to %d other than the main or local table", i, maxCNITable)
 		}

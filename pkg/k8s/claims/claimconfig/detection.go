@@ -40,7 +40,7 @@ func (c DeviceConfig) onNetwork() (addresses []netip.Prefix) {
 // that does not hold for an address that it requests from a subnet and has not inherited.
 func (c DeviceConfig) guestMayHaveAddresses() bool {
 	vm := c.VirtualMachine()
-	return vm != nil && vm.Inherited || !slices.ContainsFunc(c.Joined.Addresses, c.Requests)
+	return (vm != nil && vm.Inherited) || !slices.ContainsFunc(c.Joined.Addresses, c.Requests)
 }
 
 // Requests reports whether the pod, its claim or its class has asked for the address.
@@ -55,7 +55,7 @@ func (c DeviceConfig) Detection() v2alpha1.DuplicateAddressDetection {
 	if c.Joined == nil && len(c.Addresses) > 0 && !c.Silent && !c.AllocateOnly {
 		return v2alpha1.DetectionReport
 	}
-	if c.Joined == nil || c.Silent && c.guestMayHaveAddresses() || len(c.onNetwork()) == 0 && !c.UsesDHCP() {
+	if c.Joined == nil || (c.Silent && c.guestMayHaveAddresses()) || (len(c.onNetwork()) == 0 && !c.UsesDHCP()) {
 		return v2alpha1.DetectionOff
 	}
 	return cmp.Or(c.Joined.Detection, v2alpha1.DetectionReport)

@@ -27,7 +27,8 @@ func (c DeviceConfig) PreferredLeaseRoutes() []Route {
 	if !c.UsesDHCP() {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(c.Routes), func(r Route) bool { return !r.Preferred || !r.To.Addr().Is4() })
+	routes := slices.Clone(c.Routes)
+	return slices.DeleteFunc(routes, func(r Route) bool { return !r.Preferred || !r.To.Addr().Is4() })
 }
 
 // Lease returns the device's lease, or nil.

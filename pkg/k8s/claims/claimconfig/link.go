@@ -92,7 +92,7 @@ func (c DeviceConfig) getsIPv6() bool {
 	n := c.Joined
 	return n != nil && (n.SLAAC != nil ||
 		slices.ContainsFunc(n.Addresses, func(a netip.Prefix) bool { return a.Addr().Is6() }) ||
-		n.Offer != nil && slices.ContainsFunc(n.Offer.Subnets, func(s Subnet) bool { return s.Prefix.Addr().Is6() }))
+		(n.Offer != nil && slices.ContainsFunc(n.Offer.Subnets, func(s Subnet) bool { return s.Prefix.Addr().Is6() })))
 }
 
 // CanonicalMAC returns a unicast Ethernet address in lower-case colon notation. It accepts colons, hyphens, dots or no

@@ -171,7 +171,7 @@ func checkJoinedAddresses(n *Network) error {
 		return fmt.Errorf("routes: there are %d, at most %d are allowed", len(n.Routes), maxRoutes)
 	}
 	for i, r := range n.Routes {
-		if !isWellFormed(r) || r.Via.IsValid() && r.To.Addr().Is4() != r.Via.Is4() {
+		if !isWellFormed(r) || (r.Via.IsValid() && r.To.Addr().Is4() != r.Via.Is4()) {
 			return fmt.Errorf("routes[%d]: is not a route", i)
 		}
 	}

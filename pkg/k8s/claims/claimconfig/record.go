@@ -4,7 +4,6 @@
 package claimconfig
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 
@@ -55,7 +54,10 @@ func DecodeRecord(raw []byte) (Record, error) {
 	}
 	stored := struct{ Config json.RawMessage }{json.RawMessage("{}")}
 	err := json.Unmarshal(raw, &stored)
-	if err = cmp.Or(err, strictjson.Unmarshal(stored.Config, &DeviceConfig{})); err != nil {
+	if err == nil {
+		err = strictjson.Unmarshal(stored.Config, &DeviceConfig{})
+	}
+	if err != nil {
 		return Record{}, fmt.Errorf("record: config, which a newer release may have written: %w", err)
 	}
 	if r.Manager == "" || r.PodUID == "" || r.BootID == "" || len(r.Device) == 0 || string(r.Device) == "null" {

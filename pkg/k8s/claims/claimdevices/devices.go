@@ -105,9 +105,10 @@ func Of(claim *resourceapi.ResourceClaim) []Device {
 		}
 	}
 	for i, d := range devices {
-		devices[i].Healthy = d.Healthy || d.Bond != "" && slices.ContainsFunc(devices, func(member Device) bool {
-			return member.Bond == d.Bond && member.Attached && member.Healthy
-		})
+		isWorkingMember := func(member Device) bool { return member.Bond == d.Bond && member.Attached && member.Healthy }
+		if d.Bond != "" && slices.ContainsFunc(devices, isWorkingMember) {
+			devices[i].Healthy = true
+		}
 	}
 	return devices
 }

@@ -26,10 +26,14 @@ type parameters = map[string]any
 // pool's claims field. class is nil if it was deleted.
 func Refused(rule, driver string, allocated [][]byte, class *resourceapi.DeviceClass) []byte {
 	present := Parameters(driver, class)
-	gone := slices.IndexFunc(allocated, func(had []byte) bool {
-		return !slices.ContainsFunc(present, func(now []byte) bool { return reflect.DeepEqual(merge(had), merge(now)) })
-	})
-	if gone < 0 || rule == v2alpha1.ClaimsAny && keepsClassOnly(merge(allocated...), merge(present...)) {
+	gone := -1 // the first allocated entry that the class no longer has
+	for i, had := range allocated {
+		if !slices.ContainsFunc(present, func(now []byte) bool { return reflect.DeepEqual(merge(had), merge(now)) }) {
+			gone = i
+			break
+		}
+	}
+	if gone < 0 || (rule == v2alpha1.ClaimsAny && keepsClassOnly(merge(allocated...), merge(present...))) {
 		return nil
 	}
 	if rule == v2alpha1.ClaimsNetworkOnly &&
@@ -66,7 +70,7 @@ func merge(layers ...[]byte) parameters {
 func keepsClassOnly(allocated, class parameters) bool {
 	for p := range claimparams.All() {
 		had := allocated[p.Name]
-		isClassOnly := p.ClassOnly || p.LeavesNetwork && had != false && allocated["network"] != nil
+		isClassOnly := p.ClassOnly || (p.LeavesNetwork && had != false && allocated["network"] != nil)
 		if isClassOnly && had != nil && !reflect.DeepEqual(had, class[p.Name]) {
 			return false
 		}

@@ -33,11 +33,25 @@ const (
 
 // String returns the capability's name in a pool's podCapabilities.
 func (c Capability) String() string {
-	return [...]string{v2alpha1.CapabilitiesNone, v2alpha1.CapabilitiesNetRaw, v2alpha1.CapabilitiesNetAdmin}[c]
+	switch c {
+	case NetRaw:
+		return v2alpha1.CapabilitiesNetRaw
+	case NetAdmin:
+		return v2alpha1.CapabilitiesNetAdmin
+	}
+	return v2alpha1.CapabilitiesNone
 }
 
 // LinuxName returns the name that a container's securityContext has for the capability.
-func (c Capability) LinuxName() string { return [...]string{"", "NET_RAW", "NET_ADMIN"}[c] }
+func (c Capability) LinuxName() string {
+	switch c {
+	case NetRaw:
+		return "NET_RAW"
+	case NetAdmin:
+		return "NET_ADMIN"
+	}
+	return ""
+}
 
 // CapabilityOf returns the highest capability that any runtime would give the container. A container that is privileged
 // in the node's user namespace is not a tenant, because it can reach every device anyway.
@@ -61,9 +75,12 @@ func CapabilityOf(pod *corev1.Pod, s *corev1.SecurityContext) Capability {
 
 // names reports whether the list contains one of the spellings, ignoring case.
 func names(list []corev1.Capability, spellings ...string) bool {
-	return slices.ContainsFunc(list, func(c corev1.Capability) bool {
-		return slices.Contains(spellings, strings.ToUpper(string(c)))
-	})
+	for _, c := range list {
+		if slices.Contains(spellings, strings.ToUpper(string(c))) {
+			return true
+		}
+	}
+	return false
 }
 
 // PodCapabilities returns the podCapabilities with which the device has joined its network, or "".

@@ -54,7 +54,7 @@ func checkKind(c *config, d *Facts) *Refusal {
 	case d.Kind.Name == devicekind.SRIOV:
 	case !c.Rights().IsZero():
 		return refuse("has settings for VFs (spec.vf), but the device is "+d.Noun, useVF, "remove spec.vf")
-	case tag.Priority != 0 || tag.Protocol != "" && tag.Protocol != v2alpha1.VlanProtocol8021Q:
+	case tag.Priority != 0 || (tag.Protocol != "" && tag.Protocol != v2alpha1.VlanProtocol8021Q):
 		return refuse("sets a VLAN priority or protocol, which only VFs support", useVF,
 			"remove spec.vlanPriority and spec.vlanProtocol")
 	}
@@ -165,7 +165,10 @@ func checkUserspace(c *config, d *Facts) *Refusal {
 }
 
 func checkClock(c *config, d *Facts) *Refusal {
-	if c.Clock == "" || d.Kind == nil || d.Kind.IsHardware && (c.Clock != v2alpha1.ClockSteer || d.Kind.OwnsPort) {
+	if c.Clock == "" || d.Kind == nil {
+		return nil
+	}
+	if d.Kind.IsHardware && (c.Clock != v2alpha1.ClockSteer || d.Kind.OwnsPort) {
 		return nil
 	}
 	return &Refusal{

@@ -29,7 +29,7 @@ func (l Classes) Get(name string) (*resourceapi.DeviceClass, error) {
 func (l Classes) ForResource(name string) (found *resourceapi.DeviceClass) {
 	for _, c := range l {
 		provides := name == resourceapi.ResourceDeviceClassPrefix+c.Name ||
-			c.Spec.ExtendedResourceName != nil && *c.Spec.ExtendedResourceName == name
+			(c.Spec.ExtendedResourceName != nil && *c.Spec.ExtendedResourceName == name)
 		if provides && (found == nil || found.CreationTimestamp.Before(&c.CreationTimestamp)) {
 			found = c
 		}

@@ -6,7 +6,6 @@
 package nodegroup
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -89,12 +88,14 @@ func check(spec, patch []byte) error {
 }
 
 // overridden returns the path of a value that was set and has changed, or "".
-func overridden(path string, was, is any) (found string) {
+func overridden(path string, was, is any) string {
 	switch was := was.(type) {
 	case map[string]any:
 		is, _ := is.(map[string]any)
 		for _, key := range slices.Sorted(maps.Keys(was)) {
-			found = cmp.Or(found, overridden(path+"."+key, was[key], is[key]))
+			if found := overridden(path+"."+key, was[key], is[key]); found != "" {
+				return found
+			}
 		}
 	case []any:
 		is, _ := is.([]any)
@@ -102,14 +103,16 @@ func overridden(path string, was, is any) (found string) {
 			return path
 		}
 		for i := range was {
-			found = cmp.Or(found, overridden(fmt.Sprintf("%s[%d]", path, i), was[i], is[i]))
+			if found := overridden(fmt.Sprintf("%s[%d]", path, i), was[i], is[i]); found != "" {
+				return found
+			}
 		}
 	default:
 		if was != is && was != false && was != 0.0 {
 			return path
 		}
 	}
-	return found
+	return ""
 }
 
 // Apply returns the spec with the patches, as JSON and decoded. The result has the API server's defaults, so that it

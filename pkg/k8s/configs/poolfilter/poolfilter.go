@@ -25,7 +25,8 @@ func (p Port) IsParent() bool { return devicekind.Of(p.Manager).HasParent }
 // RefusesNetRaw reports whether a pool gives the port's devices only to pods that drop NET_RAW.
 func (p Port) RefusesNetRaw(pool *v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
 	isRestricted := pool.Claims != "" && pool.Claims != v2alpha1.ClaimsAny
-	return pool.PodCapabilities == v2alpha1.CapabilitiesNone || pool.PodCapabilities == "" && isRestricted && p.IsParent()
+	return pool.PodCapabilities == v2alpha1.CapabilitiesNone ||
+		(pool.PodCapabilities == "" && isRestricted && p.IsParent())
 }
 
 // Names returns the list in which a filter names the ports of this device manager.
@@ -56,7 +57,7 @@ func (p Port) Attribute() (name, value string) {
 func (p Port) ParentDevice() string {
 	name := p.Manager + "-" + strings.Trim(strings.Map(func(r rune) rune {
 		switch {
-		case r >= 'a' && r <= 'z' || r >= '0' && r <= '9':
+		case (r >= 'a' && r <= 'z') || (r >= '0' && r <= '9'):
 			return r
 		case r >= 'A' && r <= 'Z':
 			return r - 'A' + 'a'
@@ -88,7 +89,7 @@ const (
 
 // In predicts whether a filter selects the port's devices.
 func (p Port) In(f *filter) Coverage {
-	if f == nil || len(f.DeviceManagers) > 0 && !slices.Contains(f.DeviceManagers, p.Manager) {
+	if f == nil || (len(f.DeviceManagers) > 0 && !slices.Contains(f.DeviceManagers, p.Manager)) {
 		return Excludes
 	}
 	narrows := false

@@ -4,7 +4,6 @@
 package serving
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
@@ -69,10 +68,20 @@ func (t *Tally) Nodes() int32 {
 	return t.counts[Serves] + t.counts[Waiting] + t.counts[Failed] + t.counts[Gone]
 }
 
+// cause returns the node that the message names as one that does not serve, or zero if all serve.
+func (t *Tally) cause() nodeVerdict {
+	for _, state := range []State{Failed, Waiting, Gone} {
+		if t.counts[state] > 0 {
+			return t.first[state]
+		}
+	}
+	return nodeVerdict{}
+}
+
 // judge returns the reason and the message of the condition Serving.
 func (t *Tally) judge() (reason, message string) {
 	message = fmt.Sprintf("%d of %d nodes serve it", t.counts[Serves], t.Nodes())
-	if cause := cmp.Or(t.first[Failed], t.first[Waiting], t.first[Gone]); cause.node != "" {
+	if cause := t.cause(); cause.node != "" {
 		if cause.State == Waiting && cause.Cause == Unmet {
 			// The agent names the pods that a PF waits for, so each pod's start would cause a write of every network.
 			cause.Detail = "a PF is changing or waits for its pods; the NodeConfig has the details"
@@ -105,7 +114,7 @@ func (t *Tally) judge() (reason, message string) {
 func IsDown(conditions []metav1.Condition) bool {
 	c := meta.FindStatusCondition(conditions, v2alpha1.ConditionServing)
 	return meta.IsStatusConditionTrue(conditions, v2alpha1.ConditionStalled) ||
-		c != nil && (c.Reason == reasonNoPool || c.Reason == reasonAgentGone)
+		(c != nil && (c.Reason == reasonNoPool || c.Reason == reasonAgentGone))
 }
 
 // HasNoNodes reports whether the conditions show an object that is configured for no existing node.

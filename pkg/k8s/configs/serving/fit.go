@@ -55,7 +55,9 @@ func Fit(spec *networkSpec, vlan int32, nics ...v2alpha1.NICStatus) (first Verdi
 		default:
 			return Verdict{}
 		}
-		first = cmp.Or(first, v)
+		if first.State == Serves {
+			first = v
+		}
 	}
 	return first
 }

@@ -97,11 +97,20 @@ func (n NodeVerdicts) Network(spec *networkSpec, wish *v2alpha1.Wish) (pool stri
 			if len(segment.Pools) > 0 && !slices.Contains(segment.Pools, name) {
 				continue
 			}
-			v = cmp.Or(v, Fit(spec, segment.Vlan, n.NICs[name]...))
-			if needsRDMA(spec) {
-				v = cmp.Or(v, n.WithoutRDMA[name])
+			if v.State == Serves {
+				v = Fit(spec, segment.Vlan, n.NICs[name]...)
 			}
-			pools[name] = cmp.Or(v, n.Unsupported.Judge(spec), n.VLANs[name].Judge(segment.Vlan))
+			if v.State == Serves && needsRDMA(spec) {
+				v = n.WithoutRDMA[name]
+			}
+			switch unsupported := n.Unsupported.Judge(spec); {
+			case v.State != Serves:
+				pools[name] = v
+			case unsupported.State != Serves:
+				pools[name] = unsupported
+			default:
+				pools[name] = n.VLANs[name].Judge(segment.Vlan)
+			}
 		}
 	}
 	return Network(spec, pools)
@@ -120,7 +129,9 @@ func Network(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, pools map[string]Ver
 		next, found := pools[name]
 		switch {
 		case !found:
-			missing = cmp.Or(missing, name)
+			if missing == "" {
+				missing = name
+			}
 		case pool == "", hasRails && next.State > v.State, !hasRails && next.State < v.State:
 			pool = name
 			v = next

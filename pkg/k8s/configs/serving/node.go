@@ -130,7 +130,10 @@ func Pool(config *nodeConfig, pool poolConfig) Verdict {
 	if devices.State == Serves && agent.Reason == problem.ReasonInvalidConfig && agent.State != Gone {
 		return Verdict{}
 	}
-	return cmp.Or(agent, devices)
+	if agent.State != Serves {
+		return agent
+	}
+	return devices
 }
 
 // Devices is [Pool] for a node whose agent is ready.
@@ -139,8 +142,11 @@ func Devices(config *nodeConfig, pool poolConfig) Verdict {
 	if status.Devices > 0 {
 		for _, p := range config.Status.Problems {
 			if p.Reason == problem.ReasonPoolUnhealthy && slices.Contains(p.Pools, pool.PoolName) {
-				return cmp.Or(Applied(config), Verdict{State: Failed, Cause: Unhealthy,
-					Subject: "pool " + pool.PoolName + " has no healthy device", Detail: p.Message})
+				if applied := Applied(config); applied.State != Serves {
+					return applied
+				}
+				return Verdict{State: Failed, Cause: Unhealthy,
+					Subject: "pool " + pool.PoolName + " has no healthy device", Detail: p.Message}
 			}
 		}
 		return Verdict{}
@@ -151,7 +157,10 @@ func Devices(config *nodeConfig, pool poolConfig) Verdict {
 	if applied := Applied(config); applied.State != Serves {
 		return applied
 	}
-	v := cmp.Or(NICs(config, Draws(pool)), Managed(config, pool.PoolName))
+	v := NICs(config, Draws(pool))
+	if v.State == Serves {
+		v = Managed(config, pool.PoolName)
+	}
 	if v.State == Serves {
 		v = Verdict{State: Failed, Cause: Empty, Detail: cmp.Or(status.Message, "the agent publishes none of its devices")}
 		// A filter can select the new VFs of any PF by other means than its name.
@@ -184,23 +193,26 @@ func NICs(config *nodeConfig, matters func(poolfilter.Port) bool) (v Verdict) {
 		case pf.State == v2alpha1.PFConfigured || !matters(poolfilter.Port{Manager: devicekind.SRIOV, NIC: pf.Name}):
 		case isUnfinished(pf):
 			return Verdict{State: Waiting, Cause: Unmet, Detail: pf.Message}
-		default:
-			v = cmp.Or(v, Verdict{State: Failed, Cause: Unmet, Detail: failureOf(config, pf)})
+		case v.State == Serves: // The first failure counts, unless a later PF is still changing.
+			v = Verdict{State: Failed, Cause: Unmet, Detail: failureOf(config, pf)}
 		}
+	}
+	if v.State != Serves {
+		return v
 	}
 	for _, p := range config.Status.Problems {
 		if p.Reason == problem.ReasonConfigNotMet && p.Interface != "" &&
 			matters(poolfilter.Port{Manager: p.Manager, NIC: p.Interface}) {
-			v = cmp.Or(v, Verdict{State: Failed, Cause: Unmet, Field: p.Field, Detail: p.Message})
+			return Verdict{State: Failed, Cause: Unmet, Field: p.Field, Detail: p.Message}
 		}
 	}
-	return v
+	return Verdict{}
 }
 
 // failureOf prefers a PF's problem to its message, which can also name the pods that another setting waits for.
 func failureOf(config *nodeConfig, pf v2alpha1.PFStatus) string {
 	for _, p := range config.Status.Problems {
-		if pf.Entry != "" && strings.HasPrefix(p.Field, pf.Entry) && cmp.Or(p.Interface, pf.Name) == pf.Name {
+		if pf.Entry != "" && strings.HasPrefix(p.Field, pf.Entry) && (p.Interface == "" || p.Interface == pf.Name) {
 			return p.Message
 		}
 	}
@@ -210,7 +222,10 @@ func failureOf(config *nodeConfig, pf v2alpha1.PFStatus) string {
 // Config judges a node's whole config. The node serves it if every setting is applied and some pool has devices,
 // because one config may have pools for several kinds of nodes. A PF that waits for its pods is no failure.
 func Config(config *nodeConfig) Verdict {
-	if v := cmp.Or(Agent(config), Applied(config)); v.State != Serves {
+	if v := Agent(config); v.State != Serves {
+		return v
+	}
+	if v := Applied(config); v.State != Serves {
 		return v
 	}
 	if i := slices.IndexFunc(config.Status.PFs, func(pf v2alpha1.PFStatus) bool {
@@ -219,7 +234,8 @@ func Config(config *nodeConfig) Verdict {
 		return Verdict{State: Waiting, Cause: Unmet, Detail: config.Status.PFs[i].Message}
 	}
 	for _, p := range config.Status.Problems {
-		if p.Reason == problem.ReasonConfigNotMet && p.Impact != v2alpha1.ImpactNotice || p.Reason == problem.ReasonRestartRequired {
+		isUnmet := p.Reason == problem.ReasonConfigNotMet && p.Impact != v2alpha1.ImpactNotice
+		if isUnmet || p.Reason == problem.ReasonRestartRequired {
 			return Verdict{State: Failed, Cause: Unmet, Subject: p.Field, Detail: p.Message}
 		}
 	}

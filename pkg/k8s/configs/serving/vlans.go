@@ -4,7 +4,6 @@
 package serving
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -16,6 +15,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
+// This file decides whether a network's VLAN works on a node. A "port" is a parent or a PF, together with its device
+// manager. For example, a pool has the macvlan parents eth1 and eth2, and the agent reports that Cilium drops the
+// VLANs 100 to 199 on eth1. VLANsOf returns that problem, and counts two ports.
+//
+// A network in VLAN 10 is served. A network in VLAN 150 is served with a warning, because only one of the two ports
+// blocks it. If the agent also reports that eth2 does not exist, only one port counts, and the node fails for that
+// network.
+
 // VLANProblems are the problems of a node that concern only some VLANs.
 type VLANProblems struct {
 	Problems []v2alpha1.Problem
@@ -26,22 +33,27 @@ type VLANProblems struct {
 // VLANsOf returns what the agent reports about the VLANs on the ports that matter, or nil.
 func VLANsOf(config *nodeConfig, matters func(poolfilter.Port) bool) *VLANProblems {
 	found := &VLANProblems{}
-	ports := portsOf(config)
+	unusable := map[poolfilter.Port]bool{} // the ports whose NIC the agent cannot use at all
 	for _, p := range config.Status.Problems {
 		port := poolfilter.Port{Manager: p.Manager, NIC: p.Interface}
 		if len(p.VLANs) > 0 && matters(port) {
 			found.Problems = append(found.Problems, p)
 		} else if p.Reason == problem.ReasonConfigNotMet && strings.HasSuffix(p.Field, ".ifName") {
-			ports = slices.DeleteFunc(ports, func(other poolfilter.Port) bool { return other == port })
+			unusable[port] = true
 		}
 	}
-	if found.Problems == nil {
+	if len(found.Problems) == 0 {
 		return nil
 	}
-	found.Ports = len(slices.DeleteFunc(ports, func(p poolfilter.Port) bool { return !matters(p) }))
+	for _, port := range portsOf(config) {
+		if matters(port) && !unusable[port] {
+			found.Ports++
+		}
+	}
 	return found
 }
 
+// portsOf returns the parents of the enabled managers, and the PFs that have VFs.
 func portsOf(config *nodeConfig) (ports []poolfilter.Port) {
 	add := func(manager, nic string) { ports = append(ports, poolfilter.Port{Manager: manager, NIC: nic}) }
 	m := ptr.Deref(config.Spec.DeviceManagerConfigs, v2alpha1.CiliumNetworkDriverDeviceManagerConfig{})
@@ -70,23 +82,26 @@ func portsOf(config *nodeConfig) (ports []poolfilter.Port) {
 
 // Judge judges a VLAN, which is 0 for untagged frames. A node still serves if another port passes the VLAN, or if its
 // agent only guesses or warns. The verdict then has a Warning.
-func (found *VLANProblems) Judge(vlan int32) (v Verdict) {
+func (found *VLANProblems) Judge(vlan int32) Verdict {
 	if found == nil {
-		return v
+		return Verdict{}
 	}
-	var blocked []string
+	hasVLAN := func(r v2alpha1.VLANRange) bool { return r.From <= vlan && vlan <= r.To }
+	var blocked []string // one message for each port that is known to block the VLAN
+	warning := ""
 	for _, p := range found.Problems {
-		switch {
-		case !slices.ContainsFunc(p.VLANs, func(r v2alpha1.VLANRange) bool { return r.From <= vlan && vlan <= r.To }):
-		case p.Reason == problem.ReasonVLANFiltered, p.Reason == problem.ReasonVLANLimit:
+		if !slices.ContainsFunc(p.VLANs, hasVLAN) {
+			continue
+		}
+		if p.Reason == problem.ReasonVLANFiltered || p.Reason == problem.ReasonVLANLimit {
 			blocked = append(blocked, p.Message)
-		default:
-			v.Warning = cmp.Or(v.Warning, p.Message)
+		} else if warning == "" {
+			warning = p.Message
 		}
 	}
 	switch {
 	case len(blocked) == 0:
-		return v
+		return Verdict{Warning: warning}
 	case len(blocked) < found.Ports:
 		return Verdict{Warning: blocked[0]}
 	}

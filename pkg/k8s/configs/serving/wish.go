@@ -30,13 +30,8 @@ type Wish struct {
 func WishOf(config *nodeConfig, wish *v2alpha1.Wish) Wish {
 	pool := wishes.Pool(wish)
 	s := wishes.StatusOf(config, wish.Key)
-	switch {
-	case s == nil:
-		return Wish{Pool: pool.PoolName, Verdict: cmp.Or(Agent(config),
-			Verdict{State: Waiting, Cause: Unreported, Subject: "the agent has not applied the network's device"})}
-	case s.Skipped != "":
-		return Wish{Pool: pool.PoolName, Verdict: cmp.Or(Agent(config), Applied(config),
-			Verdict{State: Failed, Cause: Skipped, Detail: s.Skipped})}
+	if s == nil || s.Skipped != "" {
+		return Wish{Pool: pool.PoolName, Verdict: unmerged(config, s)}
 	}
 	port := wishes.PortOn(config, wish)
 	pool.PoolName = s.Pool
@@ -49,8 +44,14 @@ func WishOf(config *nodeConfig, wish *v2alpha1.Wish) Wish {
 		slices.ContainsFunc(s.NICs, func(pf v2alpha1.NICStatus) bool { return pf.MaxMTU != 0 && pf.MaxMTU < wish.SRIOV.MTU })
 	switch {
 	case w.Verdict.State == Serves && !s.HasDevices: // The pool has only the devices of other NICs.
-		w.Verdict = cmp.Or(Applied(config), nic,
-			Verdict{State: Failed, Cause: Empty, Subject: "pool " + s.Pool + " has no device of " + port.NIC})
+		switch applied := Applied(config); {
+		case applied.State != Serves:
+			w.Verdict = applied
+		case nic.State != Serves:
+			w.Verdict = nic
+		default:
+			w.Verdict = Verdict{State: Failed, Cause: Empty, Subject: "pool " + s.Pool + " has no device of " + port.NIC}
+		}
 	case w.Verdict.State == Serves && nic.State == Waiting:
 		w.Verdict.Warning = "a change of " + port.NIC + " is under way or waits for its pods; the NodeConfig has the details"
 	case w.Verdict.State == Serves:
@@ -61,6 +62,20 @@ func WishOf(config *nodeConfig, wish *v2alpha1.Wish) Wish {
 		w.WithoutRDMA = RDMA(config, s.Pool)
 	}
 	return w
+}
+
+// unmerged judges a wish that the agent has skipped, or has not reported on. In the latter case, s is nil.
+func unmerged(config *nodeConfig, s *v2alpha1.WishStatus) Verdict {
+	if agent := Agent(config); agent.State != Serves {
+		return agent
+	}
+	if s == nil {
+		return Verdict{State: Waiting, Cause: Unreported, Subject: "the agent has not applied the network's device"}
+	}
+	if applied := Applied(config); applied.State != Serves {
+		return applied
+	}
+	return Verdict{State: Failed, Cause: Skipped, Detail: s.Skipped}
 }
 
 // Judge returns the verdict for a network with the wish.
@@ -75,7 +90,13 @@ func (w Wish) Judge(spec *networkSpec) Verdict {
 	case needsRDMA(spec) && w.WithoutRDMA.State != Serves:
 		return w.WithoutRDMA
 	}
-	return cmp.Or(w.Unsupported.Judge(spec), w.VLANs.Judge(spec.Vlan), w.Verdict)
+	if v := w.Unsupported.Judge(spec); v.State != Serves {
+		return v
+	}
+	if v := w.VLANs.Judge(spec.Vlan); v.State != Serves || v.Warning != "" {
+		return v
+	}
+	return w.Verdict // It may have a warning.
 }
 
 func needsRDMA(spec *networkSpec) bool { return spec.DeviceClass != nil && spec.DeviceClass.RDMA }

@@ -18,6 +18,12 @@ import (
 
 // This file has one rule: what the allocations of a node's pods name stays as they name it. That covers the names of
 // parents, the number of devices, the choice among a wish's NICs, and the winner among rivals.
+//
+// For example, a wish asks for VFs of eth1, or else of ens5. The node has only ens5, and a pod is allocated its VF 5.
+// That allocation is a "hold". If eth1 appears later, choose still returns ens5, because a pod of the wish has a
+// device there. The wish is then lowered to 4 VFs, and the node reboots. The pod is "returning": its allocation is
+// older than the agent's start, and still names VF 5. So need returns 6, the number of VFs with which the pod can
+// start again.
 
 // ID identifies the wish of a claim's network. It is zero if the network has none, or is unknown.
 type ID struct{ Key, Attribute string }
@@ -154,10 +160,17 @@ func (n NodeFacts) isUsed(port poolfilter.Port, test func(use) bool) bool {
 func (n NodeFacts) choose(w *v2alpha1.Wish) poolfilter.Port {
 	candidates := candidatesOf(w)
 	isOwn := func(u use) bool { return u.wish.Attribute == w.Attribute }
-	return candidates[cmp.Or(
-		slices.IndexFunc(candidates, func(p poolfilter.Port) bool { return n.isUsed(p, isOwn) })+1,
-		slices.IndexFunc(candidates, func(p poolfilter.Port) bool { return n.NICs[p.NIC] != "" })+1,
-		1)-1]
+	for _, port := range candidates {
+		if n.isUsed(port, isOwn) {
+			return port
+		}
+	}
+	for _, port := range candidates {
+		if n.NICs[port.NIC] != "" {
+			return port
+		}
+	}
+	return candidates[0]
 }
 
 // IsParentFor reports whether a device is a parent on one of the wish's NICs, under any of its names.
@@ -231,7 +244,8 @@ func (n NodeFacts) heldNames(outcomes []Outcome) (all map[string][]string) {
 			if all == nil {
 				all = map[string][]string{}
 			}
-			all[o.Port.ParentDevice()] = slices.Compact(slices.Sorted(slices.Values(names)))
+			slices.Sort(names)
+			all[o.Port.ParentDevice()] = slices.Compact(names)
 		}
 	}
 	return all

@@ -19,6 +19,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
+// This file merges the wishes one by one. A "port" is a NIC together with the device manager that uses it, and two
+// ports are "rivals" if the NIC cannot serve both.
+//
+// For example, the network a wishes for macvlan on eth1, and the newer network b for ipvlan on eth1. The wish of a is
+// added to a copy of the spec, as a macvlan parent and a pool. The copy is valid, so it becomes the spec. The wish of
+// b is a rival, so its copy is dropped, and its outcome has the reason. If the node's pods already have allocations of
+// ipvlan devices on eth1, b has the better "right". If b was skipped nevertheless, Merge starts over with b first, and
+// a is skipped instead.
+
 // maxAttributes is the limit for the attributes of a pool, which leaves a device room for the driver's own.
 const maxAttributes = 8
 
@@ -150,7 +159,10 @@ func (m *Merged) add(o *Outcome, next *nodeConfig) error {
 	if err := o.Wish.Validate(field.NewPath("device")).ToAggregate(); err != nil {
 		return err
 	}
-	if err := cmp.Or(m.node.check(&o.Wish, port), m.checkRivals(port, ports)); err != nil {
+	if err := m.node.check(&o.Wish, port); err != nil {
+		return err
+	}
+	if err := m.checkRivals(port, ports); err != nil {
 		return err
 	}
 	if err := m.addPool(o, port, &next.Spec); err != nil {
@@ -183,8 +195,9 @@ func (m *Merged) checkRivals(port poolfilter.Port, ports []poolfilter.Port) erro
 		ports = slices.Concat(ports, m.node.preparedPorts())
 	}
 	for _, other := range ports {
-		if other.Manager != port.Manager && m.node.sameNIC(port, other) &&
-			(isSubinterface(port) && isSubinterface(other) || port.Manager == devicekind.Netdev || other.Manager == devicekind.Netdev) {
+		areSubinterfaces := isSubinterface(port) && isSubinterface(other)
+		takesNIC := port.Manager == devicekind.Netdev || other.Manager == devicekind.Netdev
+		if other.Manager != port.Manager && m.node.sameNIC(port, other) && (areSubinterfaces || takesNIC) {
 			return problem.Errorf("%s uses %s for %s, which excludes %s", m.authorOf(other), m.node.kernelName(other),
 				useOf(other), useOf(port)).Fix("use the NIC in the same way, or choose another")
 		}
@@ -193,7 +206,13 @@ func (m *Merged) checkRivals(port poolfilter.Port, ports []poolfilter.Port) erro
 }
 
 func useOf(p poolfilter.Port) string {
-	return cmp.Or(map[string]string{devicekind.Netdev: "a pod's physical NIC", devicekind.SRIOV: "VFs"}[p.Manager], p.Manager)
+	switch p.Manager {
+	case devicekind.Netdev:
+		return "a pod's physical NIC"
+	case devicekind.SRIOV:
+		return "VFs"
+	}
+	return p.Manager
 }
 
 func (m *Merged) isWritten(p poolfilter.Port) bool {

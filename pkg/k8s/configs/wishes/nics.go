@@ -78,9 +78,11 @@ func Names(config *nodeConfig) []string {
 		names = append(names, poolfilter.NICs(cmp.Or(pool.Filter, &filter{}))...)
 	}
 	for i := range config.Wishes {
-		names = append(append(names, PortOf(&config.Wishes[i]).NIC), config.Wishes[i].OtherIfNames...)
+		names = append(names, PortOf(&config.Wishes[i]).NIC)
+		names = append(names, config.Wishes[i].OtherIfNames...)
 	}
-	return slices.Compact(slices.Sorted(slices.Values(names)))
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // addNIC enables the port's device manager, and gives it the parent or the PF.

@@ -64,7 +64,7 @@ func (m *Merged) addPool(o *Outcome, port poolfilter.Port, spec *v2alpha1.Cilium
 // checkCapture refuses a wish whose new devices would enter a pool that was written for others, and so reach its users.
 func (m *Merged) checkCapture(o *Outcome, port poolfilter.Port) error {
 	isNewManager := sectionOf(m.written, port.Manager) == nil
-	addsDevices := (port.IsParent() || o.Wish.SRIOV != nil && o.Wish.SRIOV.VfCount > 0) && !m.isWritten(port)
+	addsDevices := (port.IsParent() || (o.Wish.SRIOV != nil && o.Wish.SRIOV.VfCount > 0)) && !m.isWritten(port)
 	for _, pool := range m.written.Pools {
 		switch {
 		case port.In(pool.Filter) < poolfilter.MayInclude, len(*port.Names(pool.Filter)) > 0, pool.PoolName == o.Wish.Pool:
@@ -122,7 +122,9 @@ func useWritten(o *Outcome, pool *poolConfig) error {
 }
 
 func (o *Outcome) warnf(format string, args ...any) {
-	o.Warning = cmp.Or(o.Warning, fmt.Sprintf(format, args...))
+	if o.Warning == "" {
+		o.Warning = fmt.Sprintf(format, args...)
+	}
 }
 
 func rank(capabilities string) int {

@@ -136,7 +136,9 @@ func PFs(config *nodeConfig) map[string][]string {
 	}
 	for _, w := range config.Wishes {
 		if s := StatusOf(config, w.Key); s != nil && len(s.PFs) > 0 {
-			pfs[w.PoolName()] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(pfs[w.PoolName()], s.PFs))))
+			names := slices.Concat(pfs[w.PoolName()], s.PFs)
+			slices.Sort(names)
+			pfs[w.PoolName()] = slices.Compact(names)
 		}
 	}
 	return pfs

@@ -128,5 +128,6 @@ func (s *Sources) Exact(proof Proof) Exact {
 }
 
 func sortedSet[T comparable](items []T, compare func(a, b T) int) []T {
-	return slices.Compact(slices.SortedFunc(slices.Values(items), compare))
+	sorted := slices.SortedFunc(slices.Values(items), compare)
+	return slices.Compact(sorted)
 }

@@ -109,7 +109,8 @@ func (t *Table) relink(key string, touched port) bool {
 	case has && touched.compare(t.links[i].port) < 0:
 		t.links[i].port = touched
 	case !has && touched == t.links[i].port:
-		t.links[i].port = slices.MinFunc(slices.Collect(maps.Keys(ports)), port.compare)
+		remaining := slices.Collect(maps.Keys(ports))
+		t.links[i].port = slices.MinFunc(remaining, port.compare)
 	default:
 		return false
 	}

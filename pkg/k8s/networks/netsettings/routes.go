@@ -36,7 +36,7 @@ func (r Route) Resolve(addresses []netip.Prefix) Route {
 	if r.Via.IsUnspecified() {
 		r.Via = netip.Addr{}
 	}
-	isReached := r.Via.Is6() && r.Via.IsLinkLocalUnicast() ||
+	isReached := (r.Via.Is6() && r.Via.IsLinkLocalUnicast()) ||
 		slices.ContainsFunc(addresses, func(a netip.Prefix) bool { return ipspec.IsHost(r.Via, a) })
 	r.OnLink = r.Via.IsValid() && !isReached
 	return r
@@ -49,7 +49,7 @@ func (s Subnet) Route(r Route) (Route, bool) {
 	switch {
 	case s.Prefix.Addr().Is4() != r.To.Addr().Is4() || ipspec.IsSubnetRoute(r.To, r.Metric, s.Prefix):
 		return r, false
-	case r.Via.IsUnspecified() || !r.Via.IsValid() && ipspec.IsMulticast(r.To):
+	case r.Via.IsUnspecified() || (!r.Via.IsValid() && ipspec.IsMulticast(r.To)):
 		return r.Resolve(nil), true
 	case !r.Via.IsValid():
 		r.Via = s.Gateway
@@ -107,8 +107,8 @@ func offeredRoute(written v2alpha1.NetworkRoute, subnets []v2alpha1.NetworkSubne
 // routesWithoutSubnet returns the routes of a valid network in the families of DHCP and SLAAC. They have no next hop.
 func routesWithoutSubnet(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (routes []Route) {
 	for _, r := range spec.Routes {
-		if to, _ := ipspec.ParseDestination(r.To); spec.DHCP != nil && to.Addr().Is4() ||
-			spec.SLAAC != nil && to.Addr().Is6() {
+		if to, _ := ipspec.ParseDestination(r.To); (spec.DHCP != nil && to.Addr().Is4()) ||
+			(spec.SLAAC != nil && to.Addr().Is6()) {
 			routes = append(routes, Route{To: to, Metric: int(r.Metric)})
 		}
 	}

@@ -7,7 +7,6 @@
 package ipam
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -123,14 +122,20 @@ func (r *Resolver) answer(ctx context.Context, network *v2alpha1.CiliumNetworkDr
 		}
 		found[i], err = r.deviceSettings(&network.Spec, q, prefixes)
 		if err != nil {
-			first = cmp.Or(first, err)
+			if first == nil {
+				first = err
+			}
 		} else if offer := found[i].Offer; offer != nil {
 			offer.NeedsOverlapCheck = needsCheck
 			offer.Spare = spare
 			offer.LoadBalancers = balancers
 		}
 	}
-	return cmp.Or(prefixes.save(ctx), first)
+	// The prefixes must be saved even if a query has failed.
+	if err := prefixes.save(ctx); err != nil {
+		return err
+	}
+	return first
 }
 
 // find returns the network that the query names, and checks that the claim may join it.

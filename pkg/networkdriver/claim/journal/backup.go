@@ -209,7 +209,7 @@ func (j *Journal) rewriteDeleted() error {
 	deleted := j.wasDeleted()
 	for name, data := range j.files {
 		// An administrator ends a quarantine by removing the device's file.
-		if present[name] || !deleted && j.isQuarantined(strings.TrimSuffix(name, suffix)) {
+		if present[name] || (!deleted && j.isQuarantined(strings.TrimSuffix(name, suffix))) {
 			continue
 		}
 		path := filepath.Join(j.Dir, name)

@@ -35,6 +35,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/statedir"
 )
 
+// For example, a claim gets the VF 0000-03-10-0 in VLAN 100. Before the agent changes the VF, Save writes the file
+// 0000-03-10-0.json with the VF's original state, the claim and the boot ID. The agent then sets the VLAN, and saves
+// the entry again as "committed". When the claim is released, the agent restores the VF, and Remove deletes the file.
+//
+// If the agent crashes in between, Open finds the file at the next start, so the agent can still restore the VF, even
+// if the claim is gone. If the node has rebooted, the boot ID differs, and Open deletes the file, because the reboot
+// has reset the VF. If the file cannot be read, the VF's original state is unknown. The VF is then "quarantined": no
+// claim gets it until an administrator repairs or removes the file.
+
 const (
 	suffix = ".json"
 	// idFile contains the journal's ID.

@@ -22,7 +22,7 @@ const trialFile = ".trial"
 func (j *Journal) CheckWritable() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if !j.isInUse() || !j.hasFailedWrite && hasRoom(j.Dir) {
+	if !j.isInUse() || (!j.hasFailedWrite && hasRoom(j.Dir)) {
 		return
 	}
 	path := filepath.Join(j.Dir, trialFile)

@@ -4,8 +4,8 @@
 package devicehealth
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -223,7 +223,8 @@ func failing(row *tables.DRAAllocation) types.Fault {
 // pod does not make the agent query the cards of other kinds of devices.
 func (m *Monitor) examine(ctx context.Context, manager types.DeviceManagerType, e *examined, fresh bool) *examined {
 	last := m.answers[manager]
-	if last != nil && last.report == e.report && slices.Equal(last.sources, e.sources) && cmp.Or(last.errs...) == nil {
+	if last != nil && last.report == e.report && slices.Equal(last.sources, e.sources) &&
+		errors.Join(last.errs...) == nil {
 		return last
 	}
 	e.faults, e.errs = m.Examiners[manager].Examine(ctx, e.devices, fresh)

@@ -145,9 +145,9 @@ func (m *Monitor) examinePods(s *observation, prepared map[string]*tables.DRAAll
 		s.err = m.carriers.refresh(time.Now(), m.Pods, rows)
 	}
 	explained := []types.Cause{types.CauseLinkMissing, types.CauseDriverGone, types.CausePFDown, types.CauseNoCarrier}
+	explains := func(f types.Fault) bool { return slices.Contains(explained, f.Cause) }
 	for name, fault := range m.carriers.faults {
-		if prepared[name] != nil && s.unknown[name] == nil &&
-			!slices.ContainsFunc(s.faults[name], func(f types.Fault) bool { return slices.Contains(explained, f.Cause) }) {
+		if prepared[name] != nil && s.unknown[name] == nil && !slices.ContainsFunc(s.faults[name], explains) {
 			s.add(name, fault)
 		}
 	}

@@ -46,7 +46,7 @@ func (d conditions) step(now time.Time, seen []types.Fault) (changed bool, until
 			e = &episode{fault: fault, since: now}
 			d[fault.Cause] = e
 		}
-		changed = changed || e.active && e.fault != fault
+		changed = changed || (e.active && e.fault != fault)
 		e.fault = fault
 		e.gone = time.Time{}
 		if due := e.since.Add(rules[fault.Cause].after); !e.active {

@@ -42,7 +42,7 @@ func (d *NIC) pciDriver() string {
 // needsItsDriver reports whether the agent or a privileged pod has unbound a prepared NIC's kernel driver.
 func (d *NIC) needsItsDriver() bool {
 	return d.manager.drivers.originals.Of(d.Addr) != nil ||
-		d.Original.Own != nil && d.manager.binder().HasLost(d.Addr, d.pciDriver())
+		(d.Original.Own != nil && d.manager.binder().HasLost(d.Addr, d.pciDriver()))
 }
 
 // forNewInterface is [device.Info.ForNewInterface].

@@ -21,11 +21,13 @@ func (m *Manager) selectedForVFs(c card, names []string) bool {
 		return false
 	}
 	pci := device.PCI{Address: c.addr, Vendor: c.vendor, DeviceID: c.deviceID, Driver: c.driver}
-	first := slices.IndexFunc(sriov.PFSelectors, func(s v2alpha1.SRIOVPFSelector) bool {
+	for _, s := range sriov.PFSelectors {
 		isListed := func(name string) bool { return slices.Contains(s.IfNames, name) }
-		return pci.SelectedBy(s) && (len(s.IfNames) == 0 || slices.ContainsFunc(names, isListed))
-	})
-	return first >= 0 && sriov.PFSelectors[first].VfCount > 0 && m.sysfs.isPF(c.addr)
+		if pci.SelectedBy(s) && (len(s.IfNames) == 0 || slices.ContainsFunc(names, isListed)) {
+			return s.VfCount > 0 && m.sysfs.isPF(c.addr) // The first selector that matches decides.
+		}
+	}
+	return false
 }
 
 // isPF reports whether the PCI function can have VFs.

@@ -4,7 +4,6 @@
 package netdev
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -153,7 +152,10 @@ func (b *boundNIC) bind(ctx context.Context) (_ *boundNIC, err error) {
 	d := bound.snapshot
 	m := b.snapshot.manager
 	if isInstalled, err := d.isInstalled(); !isInstalled {
-		return nil, cmp.Or(err, errors.New("it was removed, or replaced with another card"))
+		if err != nil {
+			return nil, err
+		}
+		return nil, errors.New("it was removed, or replaced with another card")
 	}
 	d.iommuGroup, err = m.binder().Group(d.Addr)
 	if err != nil { // A NIC that was plugged in again has a new group.

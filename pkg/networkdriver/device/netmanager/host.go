@@ -79,7 +79,12 @@ func (h *Host) hasState(dir string, index int, lines ...string) bool {
 		return false
 	}
 	data, _ := os.ReadFile(filepath.Join(h.run, dir, strconv.Itoa(index))) // Only a running manager has the file.
-	return slices.ContainsFunc(strings.Fields(string(data)), func(l string) bool { return slices.Contains(lines, l) })
+	for _, line := range strings.Fields(string(data)) {
+		if slices.Contains(lines, line) {
+			return true
+		}
+	}
+	return false
 }
 
 // ReloadCommand makes systemd-networkd before version 255 obey the rules. The copy makes that last beyond a reboot,

@@ -67,8 +67,9 @@ func (h *Host) ShareLinks(source string, shared, hidden []int) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	isHidden := func(index int) bool { return slices.Contains(hidden, index) }
 	for other, indexes := range h.shared {
-		h.shared[other] = slices.DeleteFunc(indexes, func(index int) bool { return slices.Contains(hidden, index) })
+		h.shared[other] = slices.DeleteFunc(indexes, isHidden)
 	}
 	h.shared[source] = shared
 	match := `SUBSYSTEM=="net", `
@@ -133,7 +134,8 @@ func (h *Host) CoverVFs(addresses []string) {
 		return
 	}
 	var rules strings.Builder
-	for _, addr := range slices.Compact(slices.Sorted(slices.Values(addresses))) {
+	sorted := slices.Sorted(slices.Values(addresses))
+	for _, addr := range slices.Compact(sorted) {
 		if nic.IsPCIAddr(addr) { // A rule can run programs as root.
 			fmt.Fprintf(&rules, `SUBSYSTEM=="net", DEVPATH=="*/%s/net/*", %s`+"\n", addr, hide)
 		}

@@ -37,7 +37,10 @@ func attributes(pool string, own Attributes, d *tables.DRADevice) (map[resourcea
 	}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		value := given[name]
-		reason := cmp.Or(checkName(name), checkValue(value))
+		reason := checkName(name)
+		if reason == "" {
+			reason = checkValue(value)
+		}
 		if reason == "" && len(attrs)+driversOwn >= resourceapi.ResourceSliceMaxAttributesAndCapacitiesPerDevice {
 			reason = "the device has too many attributes"
 		}

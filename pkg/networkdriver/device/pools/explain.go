@@ -140,11 +140,13 @@ func (n NodeState) ifNames(managers []string) (names []string) {
 // mentions reports whether the filter names the skipped device, or an interface that the reason is about.
 func mentions(f *filter, s types.Skipped) bool {
 	words := append(strings.FieldsFunc(s.Reason, func(r rune) bool { return strings.ContainsRune(" ,:;", r) }), s.Device)
-	return devicematch.HasPCIAddress(f.PciAddrs, s.Device) ||
-		slices.ContainsFunc(slices.Concat(f.IfNames, f.PfNames, f.ParentIfNames), func(value string) bool {
-			name, _, _ := devicematch.SplitVFs(value)
-			return slices.Contains(words, name)
-		})
+	for _, value := range slices.Concat(f.IfNames, f.PfNames, f.ParentIfNames) {
+		name, _, _ := devicematch.SplitVFs(value)
+		if slices.Contains(words, name) {
+			return true
+		}
+	}
+	return devicematch.HasPCIAddress(f.PciAddrs, s.Device)
 }
 
 // unusedValues names the filter's names and addresses that select none of the pool's devices. IDs and drivers are left
@@ -154,10 +156,13 @@ func unusedValues(f *filter, members []*tables.DRADevice) (notes []string) {
 		if !field.Identifies {
 			continue
 		}
-		unused := slices.DeleteFunc(slices.Clone(*field.List(f)), func(value string) bool {
+		var unused []string
+		for _, value := range *field.List(f) {
 			only := field.Only(value)
-			return slices.ContainsFunc(members, func(row *tables.DRADevice) bool { return row.Dev.Match(only) })
-		})
+			if !slices.ContainsFunc(members, func(row *tables.DRADevice) bool { return row.Dev.Match(only) }) {
+				unused = append(unused, value)
+			}
+		}
 		if len(unused) > 0 {
 			notes = append(notes, fmt.Sprintf("%s: no device of the pool matches %s", field.Name, abbreviate(unused)))
 		}

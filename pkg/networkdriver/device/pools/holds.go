@@ -24,6 +24,12 @@ import (
 // The pool of a network's device changes with other networks and with the config, but an allocation never changes. For
 // such a device, the pool's name in a ResourceSlice is therefore only a part of its identity, which stays while a claim
 // has it. The device's rules and attributes are always those of the pool that selects it now.
+//
+// For example, the scheduler allocates a network's VF from the pool a. The claim "waits" until the agent has prepared
+// it, and "holds" the VF from the allocation until the release. Meanwhile the config changes, and the pool b selects
+// the VF. If the agent published the VF in b, the scheduler would take it for another, free device. UnderHeldNames
+// therefore keeps it in the slice of a, while Governing returns b as the pool whose rules apply. After the release,
+// the VF moves to the slice of b.
 
 // maxNetworks is more than the number of networks that the pods of a node can have.
 const maxNetworks = 4096

@@ -64,7 +64,10 @@ type pf struct {
 // new share gets none of them, and a VF with a userspace driver shows no RDMA device.
 func (p *pf) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
 	shared := map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{}
-	vfs := p.vfs[:cmp.Or(len(p.vfs)-p.held, p.held)]
+	vfs := p.vfs
+	if free := len(p.vfs) - p.held; free > 0 {
+		vfs = p.vfs[:free]
+	}
 	all := make([]map[resourceapi.QualifiedName]resourceapi.DeviceAttribute, len(vfs))
 	for i, vf := range vfs {
 		all[i] = vf.Attrs()
@@ -195,7 +198,12 @@ func (u Use) PFHealth(pool, name string, vfs ...string) *tables.DeviceHealth {
 	}
 	for _, vf := range vfs {
 		if h := u.Faults[vf]; h != nil {
-			faults := slices.DeleteFunc(slices.Clone(h.Faults), func(f tables.DeviceFault) bool { return f.Of != types.OfPF })
+			var faults []tables.DeviceFault
+			for _, f := range h.Faults {
+				if f.Of == types.OfPF {
+					faults = append(faults, f)
+				}
+			}
 			if len(faults) > 0 {
 				return &tables.DeviceHealth{Faults: faults, Redundant: users > 0 && bonded == users}
 			}
@@ -207,9 +215,9 @@ func (u Use) PFHealth(pool, name string, vfs ...string) *tables.DeviceHealth {
 // hasWorkingPeer reports whether the device is in a bond that continues without it. The device's own health can be older
 // than its bond.
 func (u Use) hasWorkingPeer(row *tables.DRAAllocation) bool {
-	h := u.Faults[row.DeviceName]
-	return h != nil && h.Redundant || slices.ContainsFunc(podinterface.Containing(row, u.Prepared).Members,
-		func(member *tables.DRAAllocation) bool {
-			return row.Config.Bond != nil && u.Faults[member.DeviceName] == nil
-		})
+	if h := u.Faults[row.DeviceName]; h != nil && h.Redundant {
+		return true
+	}
+	isHealthy := func(member *tables.DRAAllocation) bool { return u.Faults[member.DeviceName] == nil }
+	return row.Config.Bond != nil && slices.ContainsFunc(podinterface.Containing(row, u.Prepared).Members, isHealthy)
 }

@@ -44,6 +44,7 @@ func (a Assignment) Wishes(m *wishes.Merged, nicsOf func([]*tables.DRADevice) []
 	if m == nil {
 		return nil
 	}
+	pools := slices.Sorted(maps.Keys(a))
 	for i := range m.Outcomes {
 		o := &m.Outcomes[i]
 		own := Assignment{}
@@ -51,7 +52,7 @@ func (a Assignment) Wishes(m *wishes.Merged, nicsOf func([]*tables.DRADevice) []
 		if name := m.IfName(o); name != wishes.PortOf(&o.Wish).NIC {
 			s.IfName = name
 		}
-		for _, pool := range slices.Backward(slices.Sorted(maps.Keys(a))) {
+		for _, pool := range slices.Backward(pools) {
 			for _, d := range a[pool] {
 				if Serves(m, o, pool, d.Dev) {
 					s.Pool = pool

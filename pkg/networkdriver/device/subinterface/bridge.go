@@ -54,7 +54,7 @@ func Bridge(managers *netmanager.Host, cilium *ciliumvlan.Detector) device.Kind 
 func (k kernel) isForBridges() bool { return k.kind == types.DeviceManagerTypeBridge.String() }
 
 func isOurBridge(attrs *netlink.LinkAttrs) bool {
-	return attrs.Alias == bridgeAlias || attrs.Alias == "" && attrs.Group == unfinishedGroup
+	return attrs.Alias == bridgeAlias || (attrs.Alias == "" && attrs.Group == unfinishedGroup)
 }
 
 func filtersVLANs(bridge *netlink.Bridge) bool { return ptr.Deref(bridge.VlanFiltering, false) }

@@ -4,7 +4,6 @@
 package subinterface
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -179,7 +178,10 @@ func (m bridgeManager) Examine(_ context.Context, devices []types.Prepared, _ bo
 		}
 		lost, mtuErr := o.lostMTUFault(devices[i].Attachment, lastMTUs, mtus)
 		faults[i] = append(faults[i], lost...)
-		return cmp.Or(err, mtuErr)
+		if err != nil {
+			return err
+		}
+		return mtuErr
 	})
 	for i, err := range errs {
 		if errors.Is(err, unix.ENODEV) {

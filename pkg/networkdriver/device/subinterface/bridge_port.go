@@ -172,7 +172,10 @@ func (p port) createPair(h *rtlink.Conn, bridge *netlink.Bridge) (netlink.Link, 
 	}
 	end, err := p.hostEnd(h)
 	if end == nil {
-		return nil, cmp.Or(err, errors.New("it is gone right after its creation"))
+		if err != nil {
+			return nil, err
+		}
+		return nil, errors.New("it is gone right after its creation")
 	}
 	if err := h.Change(end.Attrs().ParentIndex, rtlink.Change{Alias: new(p.Link().Alias)}); err != nil {
 		return nil, err

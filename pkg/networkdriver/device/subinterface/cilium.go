@@ -98,7 +98,9 @@ func (k kernel) judgeUplinks(h *rtlink.Conn, view *ciliumvlan.View, bridge *netl
 				if verdict.Reason == "" {
 					return verdict
 				}
-				first = cmp.Or(first, verdict)
+				if first == (ciliumvlan.Verdict{}) {
+					first = verdict
+				}
 			}
 		}
 		return first
@@ -157,9 +159,12 @@ func (k kernel) ciliumProblems(parents []scannedParent) (problems []v2alpha1.Pro
 	defer h.Close()
 	view := k.ciliumView(h)
 	for _, p := range parents {
-		untagged, untaggedErr := k.ciliumJudge(h, view, p.link)
+		untagged, err := k.ciliumJudge(h, view, p.link)
+		if err != nil {
+			return nil, err
+		}
 		tagged, err := k.ciliumJudge(h, view, p.trunk)
-		if err = cmp.Or(untaggedErr, err); err != nil {
+		if err != nil {
 			return nil, err
 		}
 		if untagged == nil && tagged == nil {
@@ -271,6 +276,9 @@ func (l *link) ciliumFaults(vlan int, settings types.BridgePort) ([]types.Fault,
 	}
 	view := l.kernel.ciliumView(h)
 	judge, err := l.kernel.ciliumJudge(h, view, parent)
+	if err != nil {
+		return nil, err
+	}
 	vlans := []int{vlan}
 	if bridge, ok := parent.(*netlink.Bridge); ok && vlan == 0 && judge != nil {
 		if tagged := taggedVLANs(settings, bridge); len(tagged) > 0 {
@@ -278,7 +286,7 @@ func (l *link) ciliumFaults(vlan int, settings types.BridgePort) ([]types.Fault,
 		}
 	}
 	verdict := judge.of(vlans...)
-	if err = cmp.Or(err, view.Err()); err != nil || verdict.Reason == "" {
+	if err := view.Err(); err != nil || verdict.Reason == "" {
 		return nil, err
 	}
 	fault := types.Fault{Cause: types.CauseVLANFiltered, Of: types.OfPF, Message: verdict.Message(vlan)}

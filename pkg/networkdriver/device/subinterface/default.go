@@ -64,10 +64,13 @@ func (k kernel) routeNIC(nics map[string]nicInfo) (name string, metric uint32, r
 	}
 	slices.Sort(names)
 	if len(names) > 1 { // netplan gives the routes of all NICs with DHCP one metric.
-		own := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		var own []string
+		for _, name := range names {
 			addrs, _ := h.Addrs(nics[name].attrs.Index)
-			return !slices.ContainsFunc(addrs, k.isNodeAddress)
-		})
+			if slices.ContainsFunc(addrs, k.isNodeAddress) {
+				own = append(own, name)
+			}
+		}
 		if len(own) == 1 {
 			names = own
 		}
@@ -124,7 +127,7 @@ func (l *link) trunkOf(h *rtlink.Conn, parent netlink.Link) (netlink.Link, error
 		return parent, nil
 	}
 	joined, err := h.ByName(markOf(l.name))
-	if err != nil || joined != nil && nic.IsOn(joined, parent.Attrs().Index) {
+	if err != nil || (joined != nil && nic.IsOn(joined, parent.Attrs().Index)) {
 		return parent, err
 	}
 	for parent.Type() == "vlan" {

@@ -74,7 +74,7 @@ func (l *link) withJournalData(data []byte) (types.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.On == nil || nameOf(l.manager, r.On.Parent) != l.of && !l.isOnDefault() {
+	if r.On == nil || (nameOf(l.manager, r.On.Parent) != l.of && !l.isOnDefault()) {
 		return nil, fmt.Errorf("%s link %s: the field on is missing or is not the link's parent", l.manager, l.name)
 	}
 	restored := *l

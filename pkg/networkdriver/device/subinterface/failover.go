@@ -16,6 +16,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
+// The parent "default" stands for the NIC of the node's default route, and this file decides when it follows that
+// route to another NIC. For example, eth0 has the Node's address and the default route with the metric 100, and eth1
+// has a backup route with the metric 200. Pods have subinterfaces of eth0.
+//
+// The route of eth0 disappears, but eth0 keeps the address. That is a "failover": the agent expects the route to
+// return, so eth0 stays the "intended" NIC, on which pods belong. After an hour, or when eth0 loses the address, eth1
+// becomes the intended NIC, and eth0 the "former" one. New pods still get eth0, the NIC "in use", as long as any pod
+// of the node uses it, and the agent reports that they are on the wrong NIC. When the route returns to the former NIC,
+// that NIC is the intended one again at once.
+
 // failoverLimit is how long the default route may be away from a NIC that still has the Node's address, before the
 // default parent follows it.
 const failoverLimit = time.Hour

@@ -60,8 +60,8 @@ func (k kernel) checkIsolation(parents []Parent) error {
 	var problems []v2alpha1.Problem
 	for _, l := range links {
 		attrs := l.Attrs()
-		isOurs := k.isForBridges() && attrs.Alias == bridgeAlias ||
-			attrs.Alias != "" && isOurVLAN(l) && isOnParent(l, links, parents)
+		isOurs := (k.isForBridges() && attrs.Alias == bridgeAlias) ||
+			(attrs.Alias != "" && isOurVLAN(l) && isOnParent(l, links, parents))
 		if !isOurs {
 			continue
 		}

@@ -4,7 +4,6 @@
 package subinterface
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -109,14 +108,15 @@ func (k kernel) openHost() (*nic.Place, error) {
 // claim.
 func isOurs(l netlink.Link, name, alias string) bool {
 	attrs := l.Attrs()
-	return strings.HasPrefix(attrs.Alias, alias+"/") || attrs.Group == unfinishedGroup && attrs.Alias == "" && attrs.Name == name
+	return strings.HasPrefix(attrs.Alias, alias+"/") ||
+		(attrs.Group == unfinishedGroup && attrs.Alias == "" && attrs.Name == name)
 }
 
 // find returns the subinterface that was created for the device, or nil if it is not in the namespace.
 func (k kernel) find(h *rtlink.Conn, device string) (netlink.Link, error) {
 	matches := func(l netlink.Link) bool { return l.Type() == k.kind && isOurs(l, hostName(device), aliasOf(device)) }
 	l, err := h.ByName(hostName(device))
-	if err != nil || l != nil && matches(l) {
+	if err != nil || (l != nil && matches(l)) {
 		return l, err
 	}
 	all, err := linksOfKind(h, k.kind) // the interface may have returned from a pod under another name
@@ -252,7 +252,10 @@ func (l *link) createOnHost(ctx context.Context, h *nic.Place, p path, cfg types
 		return at, problem.Errorf("%s is a port of a bridge or bond: %w", lower.Attrs().Name, err).
 			Fix("on the node, run: ip link set %s nomaster", lower.Attrs().Name)
 	case errors.Is(err, unix.EBUSY), errors.Is(err, unix.EINVAL):
-		return at, cmp.Or(k.checkMode(ctx, h, lower, l.mode()), fmt.Errorf("%s refuses it: %w", lower.Attrs().Name, err))
+		if modeErr := k.checkMode(ctx, h, lower, l.mode()); modeErr != nil {
+			return at, modeErr
+		}
+		return at, fmt.Errorf("%s refuses it: %w", lower.Attrs().Name, err)
 	case errors.Is(err, unix.EOPNOTSUPP):
 		return at, fmt.Errorf("the kernel has no %s links: %w", k.kind, err)
 	case err != nil:

@@ -55,13 +55,13 @@ func modeOf(l netlink.Link) mode {
 	case *netlink.Macvlan:
 		return mode{types.DeviceManagerTypeMacvlan, macvlanNames[l.Mode]}
 	case *netlink.IPVlan:
-		name := map[netlink.IPVlanMode]string{
+		names := map[netlink.IPVlanMode]string{
 			netlink.IPVLAN_MODE_L2: "L2", netlink.IPVLAN_MODE_L3: "L3", netlink.IPVLAN_MODE_L3S: "L3S",
-		}[l.Mode]
-		flag := map[netlink.IPVlanFlag]string{
+		}
+		flags := map[netlink.IPVlanFlag]string{
 			netlink.IPVLAN_FLAG_PRIVATE: " private", netlink.IPVLAN_FLAG_VEPA: " vepa",
-		}[l.Flag]
-		return mode{types.DeviceManagerTypeIPvlan, name + flag}
+		}
+		return mode{types.DeviceManagerTypeIPvlan, names[l.Mode] + flags[l.Flag]}
 	}
 	return mode{}
 }

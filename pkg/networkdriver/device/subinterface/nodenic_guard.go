@@ -7,7 +7,6 @@ package subinterface
 // addresses later. An idle node costs one read of an empty queue.
 
 import (
-	"cmp"
 	"net/netip"
 	"sync"
 
@@ -118,8 +117,12 @@ func (o *observed) checkInterception() error {
 	if err != nil {
 		k.log.Warn("Cannot compare a pod's addresses with those that the node needs", "device", o.name, "error", err)
 	}
-	// The pod would learn the same address again after each attach, so a route through another interface does not count.
-	found := cmp.Or(checkNeeded(last.Needed, append(addrs, added...)), checkNeeded(last.WithoutRouted(), learned))
+	found := checkNeeded(last.Needed, append(addrs, added...))
+	if found == nil {
+		// The pod would learn the same address again after each attach, so a route through another interface does not
+		// count.
+		found = checkNeeded(last.WithoutRouted(), learned)
+	}
 	if found == nil && err == nil {
 		g.setPassed(o.name, revision)
 	}

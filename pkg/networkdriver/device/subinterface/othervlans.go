@@ -160,7 +160,7 @@ func (u *untagged) recall(h *nic.Place, name string, parent int, cfg types.Devic
 func (u *untagged) needsRecall(name string, isByName bool) bool {
 	_, isKnown := u.overhears.Load(name)
 	_, isPresumed := u.presumed.Load(name)
-	return !isKnown || isPresumed && !isByName
+	return !isKnown || (isPresumed && !isByName)
 }
 
 // recallVLANFilter learns of a subinterface that an earlier agent has prepared. seen is nil until the link is found in its

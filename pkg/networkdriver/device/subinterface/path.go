@@ -98,7 +98,7 @@ func isUp(attrs *netlink.LinkAttrs) bool { return attrs.RawFlags&unix.IFF_UP != 
 // that is down: the parent then has a taint, which the claim has tolerated.
 func (p path) check(cfg types.DeviceConfig) error {
 	for _, f := range p.faults(cfg.MTU()) {
-		if f.Cause == types.CauseMTUTooSmall || f.Cause == types.CausePFDown && cfg.VLAN() != 0 {
+		if f.Cause == types.CauseMTUTooSmall || (f.Cause == types.CausePFDown && cfg.VLAN() != 0) {
 			return errors.New(f.Message)
 		}
 	}

@@ -67,5 +67,5 @@ func (k kernel) hostUseOf(h *rtlink.Conn, l netlink.Link) (string, error) {
 func isSubinterface(l netlink.Link) bool {
 	attrs := l.Attrs()
 	return (l.Type() == "macvlan" || l.Type() == "ipvlan") &&
-		(strings.HasPrefix(attrs.Alias, aliasPrefix) || attrs.Alias == "" && attrs.Group == unfinishedGroup)
+		(strings.HasPrefix(attrs.Alias, aliasPrefix) || (attrs.Alias == "" && attrs.Group == unfinishedGroup))
 }

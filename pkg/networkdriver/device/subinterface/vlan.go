@@ -47,7 +47,8 @@ func hashedVLANName(name string) string { return "ndl" + hash(name) }
 
 // isOurVLAN reports whether this package created the VLAN interface.
 func isOurVLAN(l netlink.Link) bool {
-	return strings.HasPrefix(l.Attrs().Alias, aliasOf("vlan-")) || l.Attrs().Alias == "" && l.Attrs().Group == unfinishedGroup
+	return strings.HasPrefix(l.Attrs().Alias, aliasOf("vlan-")) ||
+		(l.Attrs().Alias == "" && l.Attrs().Group == unfinishedGroup)
 }
 
 // vlanOf returns the parent's interface for the VLAN, or nil if the namespace has none.
@@ -162,7 +163,7 @@ func (k kernel) repairVLAN(ctx context.Context, h *nic.Place, p path) error {
 	parent := p.parent.Attrs()
 	down := !isUp(attrs) && isUp(parent)
 	small := attrs.MTU < parent.MTU
-	if !isOurVLAN(p.vlan) || !down && !small {
+	if !isOurVLAN(p.vlan) || (!down && !small) {
 		return nil
 	}
 	u, err := k.usersOf(ctx, h, p.vlan)

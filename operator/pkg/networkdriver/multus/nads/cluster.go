@@ -86,12 +86,22 @@ func (r *reconciler) read(ctx context.Context) (*cluster, error) {
 	from := r.cache
 	nodes := &nodeconfigs.List{}
 	shared := client.UnsafeDisableDeepCopy
-	if err := cmp.Or(
-		from.List(ctx, templates, shared, client.MatchingLabels{multus.AttachmentLabel: "true"}),
-		from.List(ctx, networks, shared), from.List(ctx, classes, shared),
-		from.List(ctx, namespaces, shared, client.MatchingLabelsSelector{Selector: r.Namespaces}),
-		from.List(ctx, nads, shared), r.nodeConfigs.List(ctx, nodes, shared),
-	); err != nil {
+	if err := from.List(ctx, templates, shared, client.MatchingLabels{multus.AttachmentLabel: "true"}); err != nil {
+		return nil, err
+	}
+	if err := from.List(ctx, networks, shared); err != nil {
+		return nil, err
+	}
+	if err := from.List(ctx, classes, shared); err != nil {
+		return nil, err
+	}
+	if err := from.List(ctx, namespaces, shared, client.MatchingLabelsSelector{Selector: r.Namespaces}); err != nil {
+		return nil, err
+	}
+	if err := from.List(ctx, nads, shared); err != nil {
+		return nil, err
+	}
+	if err := r.nodeConfigs.List(ctx, nodes, shared); err != nil {
 		return nil, err
 	}
 	c := &cluster{
@@ -106,8 +116,10 @@ func (r *reconciler) read(ctx context.Context) (*cluster, error) {
 	for i := range networks.Items {
 		c.stored[client.ObjectKeyFromObject(&networks.Items[i])] = &networks.Items[i]
 	}
-	if err := cmp.Or(catchUp(ctx, r.api, r.recentTemplates, c.templates, isAttachment),
-		catchUp(ctx, r.api, r.recentNetworks, c.stored, func(*network) bool { return true })); err != nil {
+	if err := catchUp(ctx, r.api, r.recentTemplates, c.templates, isAttachment); err != nil {
+		return nil, err
+	}
+	if err := catchUp(ctx, r.api, r.recentNetworks, c.stored, func(*network) bool { return true }); err != nil {
 		return nil, err
 	}
 	c.networks = slices.SortedFunc(maps.Values(c.stored), func(a, b *network) int {

@@ -74,12 +74,18 @@ func (r *reconciler) confirm(ctx context.Context, c *cluster, o *outcome) error 
 		}
 		return err
 	}
-	err := cmp.Or(expect(o.key, &template{}, t.ResourceVersion), expect(o.key, newNAD(), o.object.GetResourceVersion()))
-	// A write of a network has a precondition, so only a missing one needs a check.
-	if key := (client.ObjectKey{Name: networkOf(t)}); len(validation.IsDNS1123Label(key.Name)) == 0 && c.stored[key] == nil {
-		err = cmp.Or(err, expect(key, &network{}, ""))
+	if err := expect(o.key, &template{}, t.ResourceVersion); err != nil {
+		return err
 	}
-	return err
+	if err := expect(o.key, newNAD(), o.object.GetResourceVersion()); err != nil {
+		return err
+	}
+	// A write of a network has a precondition, so only a missing one needs a check.
+	key := client.ObjectKey{Name: networkOf(t)}
+	if len(validation.IsDNS1123Label(key.Name)) == 0 && c.stored[key] == nil {
+		return expect(key, &network{}, "")
+	}
+	return nil
 }
 
 // listOnly gets an object by listing its name, for which the operator needs no more permissions than for its watches.

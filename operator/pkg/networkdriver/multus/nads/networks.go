@@ -97,7 +97,13 @@ func enforcementOf(spec *networkSpec) enforcement {
 
 // annotation returns the value with which a NAD asks for the enforcement.
 func (e enforcement) annotation() string {
-	return [...]string{"", multus.DefaultPolicyMode, v2alpha1.PolicyStrict}[e]
+	switch e {
+	case lenient:
+		return multus.DefaultPolicyMode
+	case strict:
+		return v2alpha1.PolicyStrict
+	}
+	return ""
 }
 
 func isBestEffort(spec *networkSpec) bool {
@@ -157,7 +163,7 @@ func (s Settings) forNADs(n *network, nads []client.ObjectKey) *network {
 		requirement.Operator = metav1.LabelSelectorOpDoesNotExist
 	}
 	n.Spec.NamespaceSelector = &v2alpha1.LabelSelector{}
-	if len(nads) == 0 || s.Isolation && !namespaces.Has(metav1.NamespaceDefault) {
+	if len(nads) == 0 || (s.Isolation && !namespaces.Has(metav1.NamespaceDefault)) {
 		n.Spec.NamespaceSelector.MatchExpressions = []v2alpha1.LabelSelectorRequirement{requirement}
 	}
 	slices.Sort(names)

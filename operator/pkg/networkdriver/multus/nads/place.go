@@ -22,6 +22,19 @@ import (
 	"github.com/cilium/networkdriver/pkg/multus/convert"
 )
 
+// This file decides which network serves each NetworkAttachmentDefinition (NAD). A "request" is a NAD during that
+// decision, a "form" is one of the ways to convert it, and a "slot" is a network that exists or is about to be
+// created.
+//
+// For example, the new NADs team-a/lan and team-b/lan both have 10.0.0.0/24 on the same parent, with the same
+// settings. No network fits team-a/lan, so provide adds a slot for it. That slot fits team-b/lan, which joins it, so
+// that the pods of both get their addresses from one network. The slot is now "fixed", because NADs depend on its
+// settings. A third NAD has 10.0.0.0/25 on that parent. No slot fits it, and the fixed slot is an "obstacle" to a new
+// network, so the third NAD is refused with errOverlap.
+//
+// If team-a/lan were the network's only NAD and were edited, the slot would not be fixed. Then change would give the
+// network the new settings, because a new network would conflict with the addresses that pods still have.
+
 // errOverlap does not name the other network, whose name can contain another tenant's.
 var errOverlap = errors.New("its addresses overlap with those of another network on the same L2 segment; " +
 	"use a separate range, or give all NetworkAttachmentDefinitions with this range the same settings and ask an " +
@@ -83,7 +96,8 @@ func (p *placer) place() {
 		r.keepsTemplate = false
 		switch {
 		case r.refusal != nil:
-		case r.current != nil && p.join(r, p.slotOf[r.current]), !r.hasChanged && r.forms[0].Network == nil && p.provide(r) == nil:
+		case r.current != nil && p.join(r, p.slotOf[r.current]),
+			!r.hasChanged && r.forms[0].Network == nil && p.provide(r) == nil:
 			if r.hasChanged {
 				outdated = append(outdated, r)
 			}
@@ -159,7 +173,7 @@ func firstOf(subnets []netip.Prefix) netip.Prefix {
 
 // joinAny puts a NAD on a network that fits it, preferably its current one.
 func (p *placer) joinAny(r *request) bool {
-	return r.current != nil && p.join(r, p.slotOf[r.current]) ||
+	return (r.current != nil && p.join(r, p.slotOf[r.current])) ||
 		slices.ContainsFunc(p.bySubnet[firstOf(r.subnets)], func(s *slot) bool { return p.join(r, s) })
 }
 
@@ -168,7 +182,7 @@ func (p *placer) join(r *request, s *slot) bool {
 		return false
 	}
 	// Without subnets, sharing a network would have no benefit, and would extend one NAD's policies to the other.
-	if len(s.subnets) == 0 && (!slices.Contains(s.listed, r.name) || isOwn(s.wanted) && s.isFixed) {
+	if len(s.subnets) == 0 && (!slices.Contains(s.listed, r.name) || (isOwn(s.wanted) && s.isFixed)) {
 		return false
 	}
 	if s.wanted != s.present {
@@ -185,7 +199,10 @@ func (p *placer) storedFormFor(r *request, n *network) *convert.Definition {
 
 // mayEnter keeps a NAD from bringing the policies of its namesake to the running pods of another network.
 func (r *request) mayEnter(s *slot) bool {
-	return r.namesake == nil || !isOwn(s.wanted) || s.present != nil && (s.present == r.current || s.present == r.namesake)
+	if r.namesake == nil || !isOwn(s.wanted) {
+		return true
+	}
+	return s.present != nil && (s.present == r.current || s.present == r.namesake)
 }
 
 func (r *request) take(s *slot, form *convert.Definition) bool {
@@ -201,7 +218,7 @@ func (r *request) take(s *slot, form *convert.Definition) bool {
 // namespace already, and may have more pools, a stricter policy, and the settings of [managedby.KeepBesideNAD]. If it
 // was converted from the NAD, it may also have other settings that the NAD does not express.
 func (p *placer) formFor(r *request, n *network) *convert.Definition {
-	if r.invalid != nil || r.forms[0].Network == nil || len(n.Spec.Subnets) == 0 && !lists(n, r.key) {
+	if r.invalid != nil || r.forms[0].Network == nil || (len(n.Spec.Subnets) == 0 && !lists(n, r.key)) {
 		return nil
 	}
 	if d := r.forms[0]; isOwn(n) {
@@ -337,7 +354,10 @@ func (p *placer) overlaps(d *convert.Definition, s *slot) bool {
 
 // change gives a network the settings of a form, if all its users ask for them.
 func (p *placer) change(s *slot, r *request, d *convert.Definition) bool {
-	if s.isFixed || !r.mayEnter(s) || !isOwn(s.present) && (!r.mayChange(s.present) || movesPermission(s.present, d)) {
+	if s.isFixed || !r.mayEnter(s) {
+		return false
+	}
+	if !isOwn(s.present) && (!r.mayChange(s.present) || movesPermission(s.present, d)) {
 		return false
 	}
 	n := s.present.DeepCopy()
@@ -387,8 +407,11 @@ func (p *placer) hasOtherForm(r *request) bool {
 func movesPermission(n *network, d *convert.Definition) bool {
 	from := &n.Spec
 	to := d.Network
-	return (from.AllowChosenMAC || liftedCheck(from) != "") && (from.Vlan != to.Vlan ||
-		from.VlanProtocol != to.VlanProtocol || len(from.Pools) > 0 && !sets.New(from.Pools...).HasAll(to.Pools...))
+	if !from.AllowChosenMAC && liftedCheck(from) == "" {
+		return false
+	}
+	addsPools := len(from.Pools) > 0 && !sets.New(from.Pools...).HasAll(to.Pools...)
+	return from.Vlan != to.Vlan || from.VlanProtocol != to.VlanProtocol || addsPools
 }
 
 // liftedCheck returns a field with which the administrator has lifted a check of the pods' frames, or "".

@@ -102,7 +102,12 @@ func (p *placer) placeAll() {
 // retire returns those of the networks without NADs whose turn it is, as they are to stay. One that blocks another network
 // does not wait behind the backlog of its former namespace.
 func (p *placer) retire(present []*network, waiting sets.Set[string]) (unused []*network) {
-	conflicting := slices.DeleteFunc(slices.Clone(p.networks), func(n *network) bool { return !isConflicting(n) })
+	var conflicting []*network
+	for _, n := range p.networks {
+		if isConflicting(n) {
+			conflicting = append(conflicting, n)
+		}
+	}
 	present = slices.DeleteFunc(present, func(n *network) bool {
 		return len(p.memos.factsOf(n).listed) == 0 && !isDeletable(n) && equality.Semantic.DeepEqual(p.forNADs(n, nil), n)
 	})
@@ -201,8 +206,13 @@ func (p *placer) newRequest(nad *nad, blocked error) *request {
 	}
 	// Tenants can write templates, so the network has to confirm what the template says.
 	n := p.byName[name]
-	if n != nil && (isOwn(n) && slices.Contains(p.memos.factsOf(n).listed, nad.name) && isLive(t) ||
-		!isOwn(n) && netpolicy.Selects(n, nad.namespaceLabels)) {
+	isConfirmed := false
+	if n != nil && isOwn(n) {
+		isConfirmed = slices.Contains(p.memos.factsOf(n).listed, nad.name) && isLive(t)
+	} else if n != nil {
+		isConfirmed = netpolicy.Selects(n, nad.namespaceLabels)
+	}
+	if isConfirmed {
 		r.current = n
 		r.forMachines = n.Spec.AddressOwner == v2alpha1.AddressOwnerVirtualMachine
 		// A lenient spec.policy on the operator's network may be only the cluster's default.
@@ -210,7 +220,7 @@ func (p *placer) newRequest(nad *nad, blocked error) *request {
 			r.least = e
 		}
 	}
-	if t != nil && (!isLive(t) || nad.mayUseClasses(t) && (name == "" || n != nil && r.current == n)) {
+	if t != nil && (!isLive(t) || (nad.mayUseClasses(t) && (name == "" || (n != nil && r.current == n)))) {
 		r.previous = t
 		r.previousNetwork = name
 	}
@@ -294,7 +304,7 @@ func (p *placer) complete(result *plan) {
 // finish gives a slot its final network, which is the present one if nothing differs.
 func (p *placer) finish(s *slot, users []client.ObjectKey, bestEffort bool) {
 	if s.wanted == s.present &&
-		(!isOwn(s.present) || slices.Equal(s.rightFor, users) && isBestEffort(&s.present.Spec) == bestEffort) {
+		(!isOwn(s.present) || (slices.Equal(s.rightFor, users) && isBestEffort(&s.present.Spec) == bestEffort)) {
 		return
 	}
 	if isOwn(s.wanted) {

@@ -143,8 +143,12 @@ func (r *reconciler) dryRun(ctx context.Context, c *cluster, o *outcome) error {
 	switch err := r.dryRunner.Create(ctx, o.template.DeepCopy()); {
 	case apierrors.IsAlreadyExists(err) && c.templates[o.key] == nil:
 		t := &template{}
-		if err := r.api.Get(ctx, o.key, t); err != nil || isAttachment(t) {
-			return cmp.Or(client.IgnoreNotFound(err), errWaiting) // The cache lacks it.
+		err := r.api.Get(ctx, o.key, t)
+		if client.IgnoreNotFound(err) != nil {
+			return err
+		}
+		if err != nil || isAttachment(t) {
+			return errWaiting // The cache lacks it.
 		}
 		return errForeignTemplate
 	case client.IgnoreAlreadyExists(err) != nil:
@@ -183,7 +187,9 @@ func (r *reconciler) apply(ctx context.Context, c *cluster, p *plan) error {
 			pauseAfter(err, o.key.Namespace)
 		}
 		if err != nil {
-			o.refusal = cmp.Or(o.refusal, err)
+			if o.refusal == nil {
+				o.refusal = err
+			}
 			stillUsed[networkOf(c.templates[o.key])] = true
 		}
 	}

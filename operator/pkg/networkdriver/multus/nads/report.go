@@ -59,9 +59,9 @@ func (r *reporter) report(s Settings, p *plan, now time.Time) {
 		})
 		// The next pass can resolve these refusals by itself.
 		isTransient := errors.Is(o.refusal, errWaiting) || isOutdated(o.refusal) ||
-			isIncomplete && errors.Is(o.refusal, errOverlap)
+			(isIncomplete && errors.Is(o.refusal, errOverlap))
 		isKnown := last.generation == next.generation && last.digest == next.digest && slices.Equal(last.notes, next.notes)
-		if isTransient || isKnown && !isDue {
+		if isTransient || (isKnown && !isDue) {
 			reported[uid] = last
 			continue
 		}
@@ -94,7 +94,7 @@ func (s Settings) notesOf(o *outcome) (notes []note) {
 	if o.refusal == nil && o.form != nil && len(o.form.Notes) > 0 {
 		notes = append(notes, note{reasonChanged, strings.Join(o.form.Notes, "\n")})
 	}
-	isExpected := s.Policies || o.form != nil && enforcementOf(o.form.Network) != unenforced
+	isExpected := s.Policies || (o.form != nil && enforcementOf(o.form.Network) != unenforced)
 	if isExpected && o.template != nil && !slices.Contains(attachmentsOf(o.network), o.name) {
 		notes = append(notes, note{reasonNotEnforced, "A MultiNetworkPolicy that names it has no effect, because " + gapOf(o)})
 	}

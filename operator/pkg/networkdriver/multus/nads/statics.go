@@ -37,7 +37,8 @@ func (p *placer) findStatics() map[int32][]*static {
 		segment := n.Spec.Segments()[0]
 		for _, address := range from.addresses {
 			byVLAN[segment.Vlan] = append(byVLAN[segment.Vlan], &static{segment: segment, Static: multus.Static{
-				Addr: address.Addr(), Namespace: namespace, Network: n.Name, MayRoute: namespace == "" || !fromLiveNAD && !isLive(n),
+				Addr: address.Addr(), Namespace: namespace, Network: n.Name,
+				MayRoute: namespace == "" || (!fromLiveNAD && !isLive(n)),
 			}})
 		}
 	}
@@ -175,7 +176,8 @@ func (p *placer) goesOnAllocating(n reservingNetwork, s multus.Static) bool {
 	names := p.memos.factsOf(n.network).listed
 	return len(names) == 0 || slices.ContainsFunc(names, func(name string) bool {
 		nad := p.nadsByName()[name]
-		return nad == nil || nad.err != nil || nad.forms[0].Network != nil && p.memos.reservedByForm(nad.forms[0]).Allocates(s)
+		return nad == nil || nad.err != nil ||
+			(nad.forms[0].Network != nil && p.memos.reservedByForm(nad.forms[0]).Allocates(s))
 	})
 }
 

@@ -45,10 +45,14 @@ func (g guard) Handle(ctx context.Context, request admission.Request) admission.
 
 // isComplete reports whether a pod looks as [mutator.mutate] leaves it.
 func (g guard) isComplete(ctx context.Context, pod *corev1.Pod, namespace string) bool {
-	claims := slices.DeleteFunc(slices.Clone(pod.Spec.ResourceClaims),
-		func(entry corev1.PodResourceClaim) bool { return !plan.IsGenerated(entry) })
+	var claims []corev1.PodResourceClaim
+	for _, entry := range pod.Spec.ResourceClaims {
+		if plan.IsGenerated(entry) {
+			claims = append(claims, entry)
+		}
+	}
 	networks := pod.Annotations[multus.NetworksAnnotation]
-	if pod.Spec.HostNetwork || strings.TrimSpace(networks) == "" && g.runsMultus(ctx) {
+	if pod.Spec.HostNetwork || (strings.TrimSpace(networks) == "" && g.runsMultus(ctx)) {
 		return len(claims) == 0
 	}
 	if selections, err := multus.Selections(pod, namespace); err != nil || len(selections) == 0 {

@@ -90,7 +90,7 @@ func (m missedPods) report(ctx context.Context) (found bool, _ error) {
 func isServed(pod corev1.Pod) bool {
 	selections, err := multus.ParseNetworks(pod.Annotations[multus.NetworksAnnotation], pod.Namespace)
 	_, isStatic := pod.Annotations[corev1.MirrorPodAnnotationKey]
-	return err == nil && len(selections) == 0 || pod.Spec.HostNetwork || isStatic ||
+	return (err == nil && len(selections) == 0) || pod.Spec.HostNetwork || isStatic ||
 		pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed ||
 		pod.Annotations[multus.NetworkStatusAnnotation] != "" || pod.Annotations[multus.AdmittedAnnotation] != "" ||
 		slices.ContainsFunc(pod.Spec.ResourceClaims, plan.IsGenerated)

@@ -74,7 +74,9 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	for _, claim := range claims {
 		own := claimdevices.Of(claim.ResourceClaim)
 		for i := range own {
-			own[i].Attached = own[i].Attached || isPending && (isVM || own[i].Userspace && hasNetInfo(pod))
+			if isPending && (isVM || (own[i].Userspace && hasNetInfo(pod))) {
+				own[i].Attached = true
+			}
 		}
 		if !slices.ContainsFunc(own, func(d claimdevices.Device) bool { return d.Attached }) {
 			return reconcile.Result{}, nil

@@ -85,7 +85,8 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 	besideMultus := refuseBesideMultus(ctx, m.objects, m.multusNamespaces)
 	// Multus ignores the annotations of a pod on the host network. While Multus runs, it serves a pod that only replaces
 	// its primary network.
-	if pod.Spec.HostNetwork || besideMultus != nil && strings.TrimSpace(pod.Annotations[multus.NetworksAnnotation]) == "" {
+	if pod.Spec.HostNetwork ||
+		(besideMultus != nil && strings.TrimSpace(pod.Annotations[multus.NetworksAnnotation]) == "") {
 		return plan.Plan{Warnings: removeCopied(pod)}, nil
 	}
 	if err := m.describeGuest(ctx, pod, namespace); err != nil {

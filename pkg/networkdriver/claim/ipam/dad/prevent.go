@@ -18,6 +18,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
+// This file probes a device's addresses before its pod starts, and replaces those that another host has. For example,
+// a device in a network with the mode Prevent has 10.0.0.5 and fd00::5. The first round probes both, and a printer
+// answers for 10.0.0.5. The agent remembers that address as "foreign", replaces it with 10.0.0.6, and records an event
+// on the pod. The second round probes only 10.0.0.6. Nobody answers, so the pod starts.
+//
+// If the third round still finds a conflict, the attach fails. It fails at once if the claim or the pod's annotation
+// has requested 10.0.0.5, because the agent may not replace such an address. In a network without a mode, the agent
+// tries more addresses, and lets the pod start with the last one if one host seems to answer every probe, as with
+// proxy ARP.
+
 const (
 	// maxAddresses is how many addresses of one IP family an attach tries in the mode Prevent.
 	maxAddresses = 3
@@ -72,9 +82,12 @@ func (p *Preventer) Run(ctx context.Context, row *tables.DRAAllocation, save fun
 		return save(network)
 	}
 	for families := []types.Family{types.IPv4, types.IPv6}; len(families) > 0; {
-		unprobed := slices.DeleteFunc(slices.Clone(a.row.Config.InPod().Addresses), func(address netip.Prefix) bool {
-			return !slices.Contains(families, types.FamilyOf(address.Addr()))
-		})
+		var unprobed []netip.Prefix
+		for _, address := range a.row.Config.InPod().Addresses {
+			if slices.Contains(families, types.FamilyOf(address.Addr())) {
+				unprobed = append(unprobed, address)
+			}
+		}
 		conflicts, err := a.probe(ctx, unprobed)
 		if err != nil {
 			return fmt.Errorf("network %s: probe for duplicate addresses: %w", row.Config.Network, err)
@@ -114,7 +127,7 @@ func (a *attempt) probe(ctx context.Context, addresses []netip.Prefix) ([]Confli
 	}
 	timeouts.Yields = true
 	conflicts, err := a.Probes.Probe(ctx, a.row.Attachment, addresses, timeouts)
-	if errors.Is(err, packet.ErrNoBroadcast) || err != nil && !mustConclude {
+	if errors.Is(err, packet.ErrNoBroadcast) || (err != nil && !mustConclude) {
 		return nil, ctx.Err()
 	}
 	return conflicts, err

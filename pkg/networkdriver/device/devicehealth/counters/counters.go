@@ -174,7 +174,11 @@ func (c *Collector) collect(kernel Kernel, rows []*tables.DRAAllocation,
 				if err != nil {
 					err = fmt.Errorf("counters of the VFs of PF %s: %w", pf, err)
 				}
-				c.reportsTraffic[pf] = c.reportsTraffic[pf] || slices.ContainsFunc(slices.Collect(maps.Values(pfs[pf])), func(c rtlink.Counters) bool { return c != rtlink.Counters{} })
+				for _, ofVF := range pfs[pf] {
+					if ofVF != (rtlink.Counters{}) {
+						c.reportsTraffic[pf] = true
+					}
+				}
 			}
 			counters, found = pfs[pf][vf]
 			if !found || !c.reportsTraffic[pf] {

@@ -4,9 +4,7 @@
 package ciliumvlan
 
 import (
-	"cmp"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -30,16 +28,24 @@ func (d *Detector) CreateIfSafe(k Kernel, parent netlink.Link, vlan int, name st
 	defer d.creating.Unlock()
 	v := d.View(k)
 	refusal := v.refusal(parent, vlan, name)
-	if err := cmp.Or(v.err, refusal); err != nil {
-		return err
+	if v.err != nil { // Without a complete view, the lack of a refusal means nothing.
+		return v.err
+	}
+	if refusal != nil {
+		return refusal
 	}
 	return create()
 }
 
 func (v *View) refusal(parent netlink.Link, vlan int, name string) error {
-	vlans := slices.DeleteFunc(slices.Clone(v.links()), func(l netlink.Link) bool { return l.Type() != "vlan" })
+	vlans := 0
+	for _, l := range v.links() {
+		if l.Type() == "vlan" {
+			vlans++
+		}
+	}
 	switch {
-	case len(vlans) < maxVLANs || v.settings().bypasses(0):
+	case vlans < maxVLANs || v.settings().bypasses(0):
 		return nil
 	case v.wouldStopCilium(parent, vlan, name):
 		return errors.New(Verdict{Reason: problem.ReasonVLANLimit, NIC: parent.Attrs().Name}.Message(vlan))

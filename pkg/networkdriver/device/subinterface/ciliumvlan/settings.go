@@ -110,7 +110,7 @@ func (s *settings) selects(names ...string) bool {
 		for _, pattern := range s.devices {
 			pattern, excludes := strings.CutPrefix(pattern, "!")
 			if prefix := strings.TrimRight(pattern, "+"); name == pattern ||
-				prefix != pattern && strings.HasPrefix(name, prefix) {
+				(prefix != pattern && strings.HasPrefix(name, prefix)) {
 				return !excludes
 			}
 		}

@@ -14,6 +14,17 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
+// Cilium's program on a NIC drops the tagged frames of the VLANs that Cilium does not know. For example, a claim asks
+// for VLAN 100 on the parent bond0, and Cilium has a program on bond0. Through looks at bond0 and at the ports below
+// it, and returns a path with one "filter" for each interface that has such a program. Judge then decides for each
+// filter:
+//
+//   - The frames pass if Cilium's settings bypass all VLANs, or if an interface for VLAN 100 exists on bond0 and has
+//     Cilium's program too.
+//   - The claim hits Cilium's limit if the driver would have to create one VLAN interface too many.
+//   - The verdict is only a guess if the agent cannot read Cilium's settings, or if Cilium may yet find the interface.
+//   - If the settings neither bypass the VLAN nor select its interface, Cilium drops the frames.
+
 const (
 	// passAll is the remedy for each verdict.
 	passAll = "set Cilium's Helm value bpf.vlanBypass={0}" + ciliumbpf.AndRestart
@@ -110,7 +121,9 @@ func (p Path) Judge(vlan int) (guess Verdict) {
 			return verdict
 		case !p.view.detector.makesNoGuess:
 			verdict.isUnread = p.view.settings() == nil
-			guess = cmp.Or(guess, verdict)
+			if guess == (Verdict{}) {
+				guess = verdict
+			}
 		}
 	}
 	return guess
@@ -126,7 +139,7 @@ func (v *View) judge(f filter, tag int) (reason string) {
 	switch {
 	case isNew && v.wouldStopCilium(f.link, tag, f.nameOf(tag)):
 		return problem.ReasonVLANLimit
-	case existing != nil && (v.hasProgram(existing) || s.bypasses(tag) && v.isOlderThanRun(existing)):
+	case existing != nil && (v.hasProgram(existing) || (s.bypasses(tag) && v.isOlderThanRun(existing))):
 		return ""
 	// Cilium 1.18 takes no interface without an address, and no version renews its list for a bypassed VLAN alone.
 	case s == nil, isNew && s.selects(f.nameOf(tag)), existing != nil && (s.bypasses(tag) || v.isDevice(existing)):

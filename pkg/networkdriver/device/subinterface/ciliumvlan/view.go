@@ -4,7 +4,6 @@
 package ciliumvlan
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -50,7 +49,9 @@ func (d *Detector) View(k Kernel) *View {
 	v := &View{detector: d, kernel: k, programs: map[int]bool{}}
 	v.links = sync.OnceValue(func() []netlink.Link {
 		links, err := k.List()
-		v.err = cmp.Or(v.err, err)
+		if v.err == nil {
+			v.err = err
+		}
 		return links
 	})
 	v.vlans = sync.OnceValue(v.findVLANs)
@@ -73,8 +74,8 @@ func (v *View) hasProgram(l netlink.Link) bool {
 	if !isKnown && v.detector != nil {
 		var err error
 		has, err = v.kernel.HasProgram(l.Attrs().Index)
-		if err != nil {
-			v.err = cmp.Or(v.err, fmt.Errorf("list the BPF programs on %s: %w", l.Attrs().Name, err))
+		if err != nil && v.err == nil {
+			v.err = fmt.Errorf("list the BPF programs on %s: %w", l.Attrs().Name, err)
 		}
 		v.programs[l.Attrs().Index] = has
 	}

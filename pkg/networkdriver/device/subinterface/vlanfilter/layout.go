@@ -4,7 +4,6 @@
 package vlanfilter
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -111,6 +110,8 @@ func (r *reader) offset(path string, size int) int32 {
 			return int32(member.Offset.Bytes())
 		}
 	}
-	r.err = cmp.Or(r.err, fmt.Errorf("the kernel's BTF does not have %s as expected", path))
+	if r.err == nil {
+		r.err = fmt.Errorf("the kernel's BTF does not have %s as expected", path)
+	}
 	return 0
 }
