@@ -19,15 +19,15 @@ import (
 // The checks work before and after the node has a config.
 func TestDriverChecks(t *testing.T) {
 	configs := &nodeConfigs{changes: make(chan *v2alpha1.CiliumNetworkDriverNodeConfig)}
-	a := startAgent(t, configs, node())
+	a := startAgent(t, configs, nodeObject())
 	waitFor := func(text string, answer func() any) {
 		t.Helper()
 		require.Eventually(t, func() bool { return strings.Contains(fmt.Sprint(answer()), text) },
 			20*time.Second, 10*time.Millisecond, text)
 	}
-	findings := func() any { return a.agent().CheckNode().Findings }
+	findings := func() any { return a.agent.CheckNode().Findings }
 	refusal := func() any {
-		_, err := a.agent().CheckDevice(t.Context(), checkreport.DeviceRequest{Device: "dummy0", VLAN: 5})
+		_, err := a.agent.CheckDevice(t.Context(), checkreport.DeviceRequest{Device: "dummy0", VLAN: 5})
 		return err
 	}
 	waitFor("create a NodeConfig named "+testNode, findings)
@@ -41,6 +41,6 @@ func TestDriverChecks(t *testing.T) {
 		Pools: []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "a", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{}}},
 	})
 	waitFor("Error "+nodestatus.ReasonWaitingForNRI, findings)
-	require.Equal(t, "not connected", a.agent().CheckNode().NRI)
+	require.Equal(t, "not connected", a.agent.CheckNode().NRI)
 	waitFor("dummy0 is a dummy interface; to fix it: choose a VF or a physical NIC", refusal)
 }

@@ -117,7 +117,7 @@ func TestOutdatedCRDs(t *testing.T) {
 
 func TestServerOutsideClusterCIDRs(t *testing.T) {
 	configs := &outage{nodeConfigs: nodeConfigs{first: nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{})}}
-	a := startAgent(t, configs, node(), &discoveryv1.EndpointSlice{
+	a := startAgent(t, configs, nodeObject(), &discoveryv1.EndpointSlice{
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: "kubernetes"},
 		Endpoints:  []discoveryv1.Endpoint{{Addresses: []string{"10.0.0.1"}}, {Addresses: []string{"192.0.2.1"}}},
 	})

@@ -16,20 +16,24 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/subinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/cleanup"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/wiring"
+	"github.com/cilium/networkdriver/pkg/nic/nicowner"
 )
 
 // cleanupFlags are the flags of the command cleanup. Those in Config have the agent's names and defaults.
 type cleanupFlags struct {
-	Config
+	wiring.Config
 	driverNames, removeVFs []string
 }
 
 // CleanupCommand returns the command that removes an uninstalled driver from a node.
 func CleanupCommand() *cobra.Command {
-	f := &cleanupFlags{Config: defaultConfig}
+	f := &cleanupFlags{Config: wiring.DefaultConfig()}
 	cmd := &cobra.Command{
 		Use: "cleanup", Short: "Restore the node's devices and remove what the uninstalled driver has left",
 		Args: cobra.NoArgs, SilenceUsage: true, RunE: runUntilSignal(f.cleanUp),
@@ -64,25 +68,25 @@ func runUntilSignal(run func(context.Context, *slog.Logger) error) func(*cobra.C
 }
 
 func (f *cleanupFlags) cleanUp(ctx context.Context, log *slog.Logger) error {
-	c, err := f.complete()
+	c, err := f.Complete()
 	if err != nil {
 		return err
 	}
-	bootID, err := readBootID()
+	bootID, err := wiring.ReadBootID()
 	if err != nil {
 		return err
 	}
 	managers := netmanager.New(c.HostRunDir)
 	err = cleanup.Run(ctx, cleanup.Params{
 		Logger: log, Kinds: ownKinds(managers, nil), DriverNames: f.driverNames, RemoveVFs: f.removeVFs,
-		RebindReason: c.rebindReason(func(context.Context, *tables.DRAAllocation) string {
+		RebindReason: c.RebindReason(func(context.Context, *tables.DRAAllocation) string {
 			return "the capabilities of its pod are unknown"
 		}),
-		NetManagers: managers, Owners: nicOwners, BootID: bootID,
+		NetManagers: managers, Owners: ownership.NICs{Dir: nicowner.Default}, BootID: bootID,
 		JournalDir: c.JournalDir, JournalBackupDir: c.JournalBackupDir,
-		JournalSubdirs: []string{gatesDir, rdmaFilesDir, subinterface.UplinksDir},
+		JournalSubdirs: []string{pod.GatesDir, pod.RDMAFilesDir, subinterface.UplinksDir},
 		KubeletRootDir: c.KubeletRootDir, CDISpecDir: c.CDISpecDir, GateHookPath: c.GateHookPath,
-		Proc: "/proc", Sysfs: c.SysfsPath, NetSysctls: c.NetSysctlPath, BPFFS: c.bpffsPaths(),
+		Proc: "/proc", Sysfs: c.SysfsPath, NetSysctls: c.NetSysctlPath, BPFFS: pod.BPFFSPaths(c),
 	})
 	if err == nil {
 		log.Info("The node is clean")

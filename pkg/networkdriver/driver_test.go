@@ -43,12 +43,14 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/debug"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/networkdriver/wiring"
 	"github.com/cilium/networkdriver/pkg/testutils/fakecluster"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
@@ -151,10 +153,9 @@ type testAgent struct {
 	client kubernetes.Interface
 	db     *statedb.DB
 	routes debugapi.AgentRoutes
+	agent  checkreport.Agent
 	stop   func()
 }
-
-func (a *testAgent) agent() *agent { return a.routes.Handler.(*debug.Handler).Agent.(*agent) }
 
 func startAgent(t *testing.T, configs http.Handler, objects ...runtime.Object) *testAgent {
 	return startAgentIn(t, t.TempDir(), configs, objects...)
@@ -210,9 +211,12 @@ func newTestAgent(t testing.TB, dir string, configs http.Handler, clientset *fak
 		),
 		Cell,
 		cell.Group(cells...),
-		cell.Invoke(func(db *statedb.DB) { a.db = db }),
+		cell.Invoke(func(db *statedb.DB) {
+			a.db = db
+			a.agent = a.routes.Handler.(*debug.Handler).Agent
+		}),
 	)
-	hive.AddConfigOverride(a.hive, func(c *Config) {
+	hive.AddConfigOverride(a.hive, func(c *wiring.Config) {
 		c.EnableNetworkDriver = true
 		c.NodeName = testNode
 		c.AutoCreateCiliumNodeResource = false // the server has node configs only
@@ -261,7 +265,7 @@ func (a *testAgent) waitForHeld(t *testing.T) {
 	}, 20*time.Second, 10*time.Millisecond)
 }
 
-func node() *corev1.Node { return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: testNode}} }
+func nodeObject() *corev1.Node { return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: testNode}} }
 
 // holder returns a pod and its claim for dummy3, which a previous run of the agent prepared under the given driver
 // name.
@@ -275,7 +279,7 @@ func holder(t *testing.T, driver string) []runtime.Object {
 	})
 	require.NoError(t, err)
 	const pool = testNode + "/pool"
-	return []runtime.Object{node(), &corev1.Pod{
+	return []runtime.Object{nodeObject(), &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "pod", UID: "pod-uid"},
 		Spec: corev1.PodSpec{NodeName: testNode, ResourceClaims: []corev1.PodResourceClaim{
 			{Name: "net", ResourceClaimName: ptr.To("claim")},
@@ -305,7 +309,7 @@ func TestDriverKeepsPFs(t *testing.T) {
 	config := nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{Pools: []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "a"}}})
 	config.Status.Pools = []v2alpha1.DevicePoolStatus{{Name: "a", PFs: []string{"eth0"}}}
 	configs := &outage{nodeConfigs: nodeConfigs{first: config}}
-	startAgent(t, configs, node())
+	startAgent(t, configs, nodeObject())
 	require.Eventually(t, func() bool { return configs.has(nodestatus.ReasonWaitingForNRI) }, 20*time.Second, 10*time.Millisecond)
 	require.True(t, configs.has(`"pfs":["eth0"]`))
 }
@@ -400,7 +404,7 @@ func TestDriverStartsWithoutAPI(t *testing.T) {
 	second.stop()
 
 	// Deleting the node config also removes the saved copy.
-	third := startAgentIn(t, dir, &outage{}, node())
+	third := startAgentIn(t, dir, &outage{}, nodeObject())
 	third.waitFor(t, "")
 	eventually(func() bool { _, err := os.Stat(lastConfig); return errors.Is(err, os.ErrNotExist) })
 }
@@ -415,7 +419,7 @@ func TestDriverQuarantines(t *testing.T) {
 	require.NoError(t, os.WriteFile(entry, []byte("{"), 0o600))
 	a := startAgentIn(t, dir, &nodeConfigs{first: nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{
 		DeviceManagerConfigs: &v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Dummy: &v2alpha1.DummyDeviceManagerConfig{Enabled: true, Count: 3}},
-	})}, node())
+	})}, nodeObject())
 	require.Eventually(t, func() bool {
 		offered := 0
 		quarantined := false
@@ -457,10 +461,10 @@ func TestDriverQuarantines(t *testing.T) {
 func TestDriverWaitsForAnotherAgent(t *testing.T) {
 	dir := t.TempDir()
 	config := nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{})
-	first := startAgentIn(t, dir, &nodeConfigs{first: config}, node())
+	first := startAgentIn(t, dir, &nodeConfigs{first: config}, nodeObject())
 	first.waitFor(t, nodestatus.ReasonWaitingForNRI)
 	configs := &outage{nodeConfigs: nodeConfigs{first: config}}
-	second := startAgentIn(t, dir, configs, node())
+	second := startAgentIn(t, dir, configs, nodeObject())
 	second.waitFor(t, nodestatus.ReasonRestoring+": another agent is running on this node")
 	second.waitForEvent(t, nodestatus.ReasonOtherAgent, "either inside Cilium or as its own release")
 	require.False(t, configs.has(""), "the status belongs to the first agent")
@@ -477,7 +481,7 @@ func TestDriverReportsAnUnusableJournalDirectory(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "journal"), nil, 0o600))
 	configs := &outage{nodeConfigs: nodeConfigs{first: nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{})}}
-	a := startAgentIn(t, dir, configs, node())
+	a := startAgentIn(t, dir, configs, nodeObject())
 	a.waitFor(t, nodestatus.ReasonRestoring+": cannot lock the journal")
 	require.Eventually(t, func() bool { return configs.has("cannot lock the journal") }, time.Minute, 10*time.Millisecond)
 	require.NoError(t, os.Remove(filepath.Join(dir, "journal")))
@@ -502,7 +506,7 @@ func TestDriverNamesManagerThatHasNotDiscovered(t *testing.T) {
 	config := nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{DeviceManagerConfigs: &v2alpha1.CiliumNetworkDriverDeviceManagerConfig{
 		SRIOV: &v2alpha1.SRIOVDeviceManagerConfig{Enabled: true},
 	}})
-	a := startAgentIn(t, dir, &nodeConfigs{first: config}, node())
+	a := startAgentIn(t, dir, &nodeConfigs{first: config}, nodeObject())
 	a.waitFor(t, nodestatus.ReasonDiscovering+": waiting for the first inventory of the device managers sr-iov;")
 }
 

@@ -5,7 +5,6 @@ package networkdriver
 
 import (
 	"cmp"
-	"math"
 	"slices"
 
 	"github.com/cilium/hive/cell"
@@ -19,8 +18,6 @@ import (
 // DeviceKind is a member of the Hive value group from which the driver takes its device managers.
 type DeviceKind struct {
 	kind device.Kind
-	// rank is the kind's place in the cell's list. The kinds of applications share the last rank.
-	rank int
 }
 
 // DeviceKindOut adds a kind to the group. Return it from a constructor in [cell.Provide].
@@ -46,28 +43,13 @@ type DeviceKindOut struct {
 // The journal gets a device before its Setup. After a crash, RestoreDevice and Free therefore also get devices whose
 // Setup has not finished. A device whose Setup changes existing state implements [types.Rememberer] for that case.
 func NewDeviceKind(name types.DeviceManagerType, newManager func(types.Node) types.DeviceManager) DeviceKindOut {
-	return DeviceKindOut{Kind: DeviceKind{kind: device.ForeignKind(name, newManager), rank: math.MaxInt}}
+	return DeviceKindOut{Kind: DeviceKind{kind: device.ForeignKind(name, newManager)}}
 }
 
-type builtinKindsOut struct {
-	cell.Out
-
-	Kinds []DeviceKind `group:"network-driver-device-kinds,flatten"`
-}
-
-// builtinKinds adds the driver's own kinds to the group. Their managers start in this order.
-func builtinKinds(kinds ...device.Kind) (out builtinKindsOut) {
-	for rank, kind := range kinds {
-		out.Kinds = append(out.Kinds, DeviceKind{kind: kind, rank: rank})
-	}
-	return out
-}
-
-// inStartOrder sorts the group, which Hive shuffles: first the driver's own kinds, and then the others by name.
-func inStartOrder(group []DeviceKind) (kinds []device.Kind, _ error) {
-	for _, member := range slices.SortedFunc(slices.Values(group), func(a, b DeviceKind) int {
-		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.kind.Type, b.kind.Type))
-	}) {
+// withAdded appends an application's kinds in the order of their names, because Hive shuffles a group.
+func withAdded(kinds []device.Kind, group []DeviceKind) ([]device.Kind, error) {
+	byName := func(a, b DeviceKind) int { return cmp.Compare(a.kind.Type, b.kind.Type) }
+	for _, member := range slices.SortedFunc(slices.Values(group), byName) {
 		switch name := member.kind.Type; {
 		case len(validation.IsDNS1123Label(name.String())) > 0:
 			return nil, problem.Errorf("the name %q of a device manager is not a DNS label", name).

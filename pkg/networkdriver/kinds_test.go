@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -43,13 +45,13 @@ func provideKind(name types.DeviceManagerType, m types.DeviceManager) cell.Cell 
 
 // Hive shuffles the group, so an order that depended on it would fail this test nearly every time.
 func TestManagersStartInOrder(t *testing.T) {
-	a := newTestAgent(t, t.TempDir(), &nodeConfigs{}, newClientset(), provideKind("b", nil), provideKind("a", nil))
-	require.NoError(t, a.hive.Populate(slog.New(slog.DiscardHandler)))
-	var names []string
-	for _, kind := range a.agent().kinds {
-		names = append(names, kind.Type.String())
+	var managers []string
+	for _, job := range jobsOfParts(t, provideKind("b", nil), provideKind("a", nil)).List {
+		if name, isManager := strings.CutPrefix(job.Name, discovery.JobName("")); isManager {
+			managers = append(managers, name)
+		}
 	}
-	require.Equal(t, []string{"sr-iov", "dummy", "macvlan", "ipvlan", "netdev", "bridge", "ipoib", "a", "b"}, names)
+	require.Equal(t, []string{"sr-iov", "dummy", "macvlan", "ipvlan", "netdev", "bridge", "ipoib", "a", "b"}, managers)
 }
 
 func TestBadManagerNames(t *testing.T) {
@@ -66,7 +68,7 @@ func TestBadManagerNames(t *testing.T) {
 // An application's manager that fails is reported, and does not keep the agent from serving the other kinds.
 func TestBrokenManagers(t *testing.T) {
 	configs := &outage{nodeConfigs: nodeConfigs{first: nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{})}}
-	a := newTestAgent(t, t.TempDir(), configs, newClientset(node()),
+	a := newTestAgent(t, t.TempDir(), configs, newClientset(nodeObject()),
 		provideKind("fails", brokenManager{"fails", errors.New("no card")}),
 		provideKind("panics", brokenManager{name: "panics"}),
 		provideKind("misnamed", brokenManager{name: "other"}),

@@ -21,7 +21,7 @@ func TestNotReadyUntilTheNodeConfigIsRead(t *testing.T) {
 	a := startAgent(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		<-answer
 		configs.ServeHTTP(w, r)
-	}), node())
+	}), nodeObject())
 	require.Never(t, func() bool { return a.checks.Status().Ready }, time.Second, 10*time.Millisecond)
 
 	release()

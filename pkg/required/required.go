@@ -9,13 +9,13 @@ import (
 	"reflect"
 )
 
-// Fields panics if a function, an interface or a pointer in the struct is nil, which is a mistake in the program. As in
-// Hive, the tag optional:"true" exempts a field.
+// Fields panics if an exported function, interface, pointer or slice in the struct is nil, which is a mistake in the
+// program. As in Hive, the tag optional:"true" exempts a field. The argument may be a pointer to the struct.
 func Fields(dependencies any) {
-	for field, value := range reflect.ValueOf(dependencies).Fields() {
+	for field, value := range reflect.Indirect(reflect.ValueOf(dependencies)).Fields() {
 		switch value.Kind() {
-		case reflect.Func, reflect.Interface, reflect.Pointer:
-			if value.IsNil() && field.Tag.Get("optional") != "true" {
+		case reflect.Func, reflect.Interface, reflect.Pointer, reflect.Slice:
+			if value.IsNil() && field.IsExported() && field.Tag.Get("optional") != "true" {
 				panic(fmt.Sprintf("%T.%s is not set", dependencies, field.Name))
 			}
 		}

@@ -15,16 +15,18 @@ type params struct {
 	Count  *int
 	Output io.Writer
 	Notify func()
+	Rules  []string
 	Hook   func() `optional:"true"`
 }
 
 func TestFields(t *testing.T) {
-	complete := params{Count: new(1), Output: io.Discard, Notify: func() {}}
+	complete := params{Count: new(1), Output: io.Discard, Notify: func() {}, Rules: []string{}}
 	require.NotPanics(t, func() { Fields(complete) })
 	for name, unset := range map[string]func(*params){
 		"Count":  func(p *params) { p.Count = nil },
 		"Output": func(p *params) { p.Output = nil },
 		"Notify": func(p *params) { p.Notify = nil },
+		"Rules":  func(p *params) { p.Rules = nil },
 	} {
 		p := complete
 		unset(&p)

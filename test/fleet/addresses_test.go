@@ -23,6 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 )
 
@@ -47,8 +48,8 @@ func BenchmarkAddresses(b *testing.B) {
 			c.install(fmt.Sprintf(`subnets: [{cidr: 10.0.0.0/14, ranges: [{from: %s, to: %s}]}]`, nth(0), nth(size-1)))
 			c.awaitUsed(len(used))
 			groups := []*agentGroup{
-				c.startGroup("search", backgroundAllocator, nodes, rounds),
-				c.startGroup("no-search", plainAllocator, nodes, rounds),
+				c.startGroup("search", nodes, rounds, withSearch),
+				c.startGroup("no-search", nodes, rounds, withoutSearch),
 			}
 
 			millis := c.serverMillis(func() {
@@ -71,7 +72,7 @@ func BenchmarkAddresses(b *testing.B) {
 			b.ReportMetric(c.operatorMiB(), "operator-MiB")
 			b.ReportMetric(c.serverMillis(func() {
 				for _, a := range groups[0].agents {
-					left, err := a.networks.OfNode(b.Context(), a.name)
+					left, err := a.parts.Load().API.Addresses.OfNode(b.Context(), a.name)
 					require.NoError(b, err)
 					require.Empty(b, left)
 				}
@@ -81,11 +82,16 @@ func BenchmarkAddresses(b *testing.B) {
 	}
 }
 
-// plainAllocator does nothing in the background. It also reads an address before it releases it, which Prepare does not
-// wait for.
-func plainAllocator(p ipam.Params) (addressAllocator, *ipam.Allocator) {
-	k := ipam.NewAllocator(p)
-	return k, k
+// change changes what an agent's executor calls.
+type change func(*executor.Dependencies, *ipam.BackgroundAllocator)
+
+// withSearch leaves the agent as it is.
+func withSearch(*executor.Dependencies, *ipam.BackgroundAllocator) {}
+
+// withoutSearch gives the agent an IPAM that does not search in the background. It also reads an address before it
+// releases it, which Prepare does not wait for.
+func withoutSearch(d *executor.Dependencies, allocator *ipam.BackgroundAllocator) {
+	d.Addresses = allocator.Allocator
 }
 
 // agentGroup is a set of equal agents. Each round has one pod for each.
@@ -96,9 +102,9 @@ type agentGroup struct {
 	rounds   [][]*pod
 }
 
-func (c *cluster) startGroup(name string, allocator newAllocator, nodes, rounds int) *agentGroup {
+func (c *cluster) startGroup(name string, nodes, rounds int, change change) *agentGroup {
 	g := &agentGroup{name: name, requests: newRequests()}
-	g.agents = c.newAgentsWith(allocator, name+"-", nodes, g.requests)
+	g.agents = c.newAgentsWith(name+"-", nodes, g.requests, change)
 	c.start(g.agents, g.requests)
 	require.Eventually(c.tb, func() bool { return g.requests.count("list "+v2alpha1.AddressResource) >= nodes },
 		patience, tick)

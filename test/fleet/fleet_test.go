@@ -48,7 +48,7 @@ func BenchmarkFleet(b *testing.B) {
 				c.awaitAllocated(agents, 0)
 				c.awaitUsed(0)
 			})
-			totals["needless-checks"] = countAsked(agents)
+			totals["needless-checks"] = c.countAsked(agents)
 			for name, total := range totals {
 				b.ReportMetric(total/float64(size), name+"/agent")
 			}

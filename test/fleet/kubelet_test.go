@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
@@ -50,12 +51,8 @@ func (c *cluster) schedule(agents []*agent, perNode int, prefix string) (pods []
 		for _, a := range agents {
 			claim := claimtest.NewClaim(fmt.Sprintf("%s-%s-%d", prefix, a.name, i), claimtest.With("net", deviceName(i)),
 				claimtest.FromClaim(`{"network":"`+network+`"}`))
-			owner := claim.Status.ReservedFor[0]
 			claim.UID = ""
 			claim.Status.Allocation.Devices.Results[0].Pool = pools.Name(a.name, "pool")
-			claim.OwnerReferences = []metav1.OwnerReference{
-				{APIVersion: "v1", Kind: "Pod", Name: owner.Name, UID: owner.UID, Controller: new(true)},
-			}
 			pods = append(pods, &pod{agent: a, device: deviceName(i), claim: claim})
 		}
 	}
@@ -65,6 +62,9 @@ func (c *cluster) schedule(agents []*agent, perNode int, prefix string) (pods []
 
 func (c *cluster) createClaims(pods []*pod) {
 	each(c.tb, pods, 8, func(p *pod) error {
+		if err := c.createPodOf(p); err != nil {
+			return err
+		}
 		claims := c.admin.ResourceV1().ResourceClaims(p.claim.Namespace)
 		created, err := claims.Create(c.tb.Context(), p.claim, metav1.CreateOptions{})
 		if err != nil {
@@ -74,6 +74,27 @@ func (c *cluster) createClaims(pods []*pod) {
 		p.claim, err = claims.UpdateStatus(c.tb.Context(), created, metav1.UpdateOptions{})
 		return err
 	})
+}
+
+// createPodOf creates the pod's object, which the agent reads, and reserves the claim for it.
+func (c *cluster) createPodOf(p *pod) error {
+	reserved := &p.claim.Status.ReservedFor[0]
+	object, err := c.admin.CoreV1().Pods(p.claim.Namespace).Create(c.tb.Context(), &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{Name: reserved.Name},
+		Spec: corev1.PodSpec{
+			NodeName:       p.agent.name,
+			ResourceClaims: []corev1.PodResourceClaim{{Name: "net", ResourceClaimName: &p.claim.Name}},
+			Containers:     []corev1.Container{{Name: "app", Image: "app"}},
+		},
+	}, metav1.CreateOptions{})
+	if err != nil {
+		return err
+	}
+	reserved.UID = object.UID
+	p.claim.OwnerReferences = []metav1.OwnerReference{
+		{APIVersion: "v1", Kind: "Pod", Name: object.Name, UID: object.UID, Controller: new(true)},
+	}
+	return nil
 }
 
 func (p *pod) claims() []*drapb.Claim {
@@ -98,22 +119,23 @@ func (k *kubelet) unprepare(ctx context.Context, p *pod) error {
 
 // start prepares the claim and attaches its device.
 func (p *pod) start() error {
-	ctx := p.agent.node.T.Context()
+	ctx := p.agent.tb.Context()
 	began := time.Now()
 	if err := p.agent.kubelet.prepare(ctx, p); err != nil {
 		return err
 	}
 	p.prepare = time.Since(began)
-	p.address = p.agent.node.Row(p.device).Config.Joined.Addresses[0].Addr()
-	p.sandbox = p.agent.node.Host.StartSandbox(p.claim.Status.ReservedFor[0].Name, p.claim.Name)
-	return p.agent.exec.AttachFor(ctx, p.sandbox, executor.Caller{})
+	p.address = p.agent.row(p.device).Config.Joined.Addresses[0].Addr()
+	p.sandbox = p.agent.host.StartSandbox(p.claim.Status.ReservedFor[0].Name, p.claim.Name)
+	p.sandbox.PodUID = p.claim.Status.ReservedFor[0].UID
+	return p.agent.parts.Load().Manager.Executor.AttachFor(ctx, p.sandbox, executor.Caller{})
 }
 
 // stop detaches the device and unprepares the claim.
 func (p *pod) stop() error {
-	ctx := p.agent.node.T.Context()
-	p.agent.node.Host.StopSandbox(p.sandbox.ID)
-	if err := p.agent.exec.Detach(ctx, p.sandbox); err != nil {
+	ctx := p.agent.tb.Context()
+	p.agent.host.StopSandbox(p.sandbox.ID)
+	if err := p.agent.parts.Load().Manager.Executor.Detach(ctx, p.sandbox); err != nil {
 		return err
 	}
 	return p.agent.kubelet.unprepare(ctx, p)

@@ -31,12 +31,12 @@ func BenchmarkRails(b *testing.B) {
 		for _, f := range fabrics {
 			p := f.pods[i]
 			began := time.Now()
-			_, err := p.agent.manager.Prepare(b.Context(), p.claim)
+			_, err := p.agent.parts.Load().Manager.Prepare(b.Context(), p.claim)
 			f.prepares = append(f.prepares, time.Since(began))
 			require.NoError(b, err)
 			for rail := range rails {
 				require.Regexp(b, fmt.Sprintf(`^\[10\.%d\.[0-9.]+/31]$`, rail),
-					p.agent.node.Row(deviceName(rail)).Config.Joined.Addresses)
+					p.agent.row(deviceName(rail)).Config.Joined.Addresses)
 			}
 		}
 	}
@@ -88,10 +88,18 @@ func startFabric(b *testing.B, nodes int) *fabric {
 	b.ReportMetric(f.operatorMiB(), fmt.Sprint("operator-MiB@", nodes))
 	require.NoError(b, syscall.Kill(f.operatorPID, syscall.SIGKILL))
 	f.occupy(names[measuredNodes:])
+	var agents []*agent
 	for _, name := range names[:measuredNodes] {
-		f.pods = append(f.pods, railPod(f.newAgent(name, backgroundAllocator, f.requests)))
+		a := f.newAgent(name, f.requests, withSearch)
+		agents = append(agents, a)
+		f.pods = append(f.pods, railPod(a))
 	}
+	f.launch(agents)
+	require.Eventually(b, func() bool { return f.requests.count("create resourceslices") >= (1+rails)*len(agents) },
+		patience, tick, "each agent creates one slice in a dry run and one for each rail")
+	time.Sleep(5 * time.Second) // The agents report their status.
 	f.createClaims(f.pods)
+	f.requests.take()
 	return f
 }
 
@@ -101,8 +109,8 @@ func (f *fabric) addRailNode(name string) error {
 	status := `{"status": {"pools": ` + forRails(`{"name": "rail%d", "devices": 1}`) + `}}`
 	return errors.Join(
 		f.create("/api/v1/nodes", `{metadata: {name: `+name+`}}`),
-		f.create(configs, fmt.Sprintf(`{apiVersion: cilium.io/v2alpha1, kind: %s, metadata: {name: %s}, spec: {}}`,
-			v2alpha1.NodeConfigKind, name)),
+		f.create(configs, fmt.Sprintf(`{apiVersion: cilium.io/v2alpha1, kind: %s, metadata: {name: %s}, spec: {pools: %s}}`,
+			v2alpha1.NodeConfigKind, name, forRails(`{name: rail%d, filter: {ifNames: [vf%[1]d]}}`))),
 		f.admin.RESTClient().Patch(types.MergePatchType).AbsPath(configs, name, "status").Body([]byte(status)).
 			Do(f.tb.Context()).Error(),
 	)
@@ -126,17 +134,14 @@ func (f *fabric) occupy(nodes []string) {
 // railPod returns a pod whose claim has one request, with a device of each rail.
 func railPod(a *agent) *pod {
 	options := []claimtest.ClaimOption{claimtest.FromClaim(`{"network":"` + network + `"}`)}
-	a.node.Networks.Pools = map[string]string{}
 	for rail := range rails {
 		options = append(options, claimtest.With("net", deviceName(rail)))
-		a.node.Networks.Pools[deviceName(rail)] = fmt.Sprint("rail", rail)
 	}
 	claim := claimtest.NewClaim(a.name, options...)
 	claim.UID = ""
 	for i := range claim.Status.Allocation.Devices.Results {
 		result := &claim.Status.Allocation.Devices.Results[i]
-		result.Pool = pools.Name(a.name, a.node.Networks.Pools[result.Device])
+		result.Pool = pools.Name(a.name, fmt.Sprint("rail", i))
 	}
-	require.NoError(a.node.T, a.exec.Restore(nil))
 	return &pod{agent: a, claim: claim}
 }

@@ -41,6 +41,8 @@ type apiServer struct {
 	sim    *sim
 	pods   map[kubetypes.UID]*pod // the pods whose object exists
 	claims map[string]*claim      // by name
+	// objectOf has the object of every pod that has existed, for the events of a watch.
+	objectOf map[kubetypes.UID]*corev1.Pod
 	// published are the devices in the driver's slices.
 	published []string
 	// vfOfShare has the VF that the agent has chosen for each share of the PF.
@@ -93,7 +95,7 @@ type claim struct {
 
 func newAPIServer(s *sim) *apiServer {
 	return &apiServer{sim: s, pods: map[kubetypes.UID]*pod{}, claims: map[string]*claim{}, cutOff: map[string]bool{},
-		vfOfShare: map[string]string{},
+		vfOfShare: map[string]string{}, objectOf: map[kubetypes.UID]*corev1.Pod{},
 		addresses: map[string]*v2alpha1.CiliumNetworkDriverAddress{}, networks: []v2alpha1.CiliumNetworkDriverNetwork{s.network()}}
 }
 
@@ -140,7 +142,16 @@ func (a *apiServer) newPod(name string, named []*claim, own ...int) *pod {
 	}
 	// One container lists the claims, and another does not.
 	p.containers = []*container{{name: "lists", claims: p.claims}, {name: "other"}}
+	lists := corev1.Container{Name: "lists"}
+	for _, entry := range p.object.Spec.ResourceClaims {
+		lists.Resources.Claims = append(lists.Resources.Claims, corev1.ResourceClaim{Name: entry.Name})
+	}
+	p.object.Spec.Containers = []corev1.Container{lists, {Name: "other"}}
+	if !a.sim.restarts(name) {
+		p.object.Spec.RestartPolicy = corev1.RestartPolicyNever
+	}
 	a.pods[p.uid] = p
+	a.objectOf[p.uid] = p.object
 	return p
 }
 
@@ -156,6 +167,10 @@ func (a *apiServer) delete(p *pod, force bool) {
 
 func (a *apiServer) sortedPods() []*pod {
 	return slices.SortedFunc(maps.Values(a.pods), func(x, y *pod) int { return cmp.Compare(x.name, y.name) })
+}
+
+func (a *apiServer) boundPods() []*pod {
+	return slices.DeleteFunc(a.sortedPods(), func(p *pod) bool { return !p.bound })
 }
 
 func (a *apiServer) sortedClaims() []*claim {
@@ -391,10 +406,8 @@ func (c client) listPods(ctx context.Context) ([]*corev1.Pod, error) {
 	c.patient = true
 	var pods []*corev1.Pod
 	err := c.request(ctx, "list pods", func() error {
-		for _, p := range c.sim.api.sortedPods() {
-			if p.bound {
-				pods = append(pods, p.object.DeepCopy())
-			}
+		for _, p := range c.sim.api.boundPods() {
+			pods = append(pods, p.object.DeepCopy())
 		}
 		return nil
 	})

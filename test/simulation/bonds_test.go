@@ -60,7 +60,7 @@ func (w *simNode) joinBond(ctx context.Context, netns string, dev types.Device, 
 				ns.bonds[name] = &vf{id: 100 + v.id, netns: netns, ifName: name, active: v, entered: time.Now()}
 			}
 			bond := ns.bonds[name]
-			for row := range w.allocations.List(w.db.ReadTxn(), tables.AllocationsByPod(ns.pod.uid)) {
+			for row := range w.Tables.Allocations.List(w.Tables.DB.ReadTxn(), tables.AllocationsByPod(ns.pod.uid)) {
 				if row.Config.BondName() == name && row.Config.BondMember == 0 {
 					bond.name = row.DeviceName
 					bond.id = 100 + k.vf(row.DeviceName).id

@@ -8,11 +8,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	agentdevice "github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -66,7 +68,12 @@ func (d *device) KernelIfName() string { return d.Kernel }
 func (d *device) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
 	return map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{"ifName": {StringValue: &d.Name}}
 }
-func (d *device) Match(*v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return true }
+
+// Match puts the NIC that a CNI plugin takes into the pool that names it, and all other devices into the other pool.
+func (d *device) Match(filter *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
+	return (d.Name == takenNIC) == (len(filter.IfNames) > 0)
+}
+
 func (d *device) Link() nic.Identity {
 	switch {
 	case d.Virtual:
@@ -108,10 +115,10 @@ func (d *device) MarshalJSON() ([]byte, error) {
 	return json.Marshal((*fields)(d))
 }
 
-// manager restores VFs. The simulated agent publishes them itself.
+// manager publishes and restores VFs.
 type manager struct {
 	agentdevice.ManagerDefaults
-	kernel *kernel
+	agent *agentRun
 }
 
 // virtualManager restores virtual links, including those that were never created.
@@ -136,7 +143,32 @@ func (virtualManager) Decode(data []byte, from agentdevice.Store) (types.Device,
 
 func (manager) Type() types.DeviceManagerType { return types.DeviceManagerTypeSRIOV }
 
-func (manager) Run(context.Context, func(types.Snapshot)) error { return errors.New("not used") }
+func (m manager) Run(_ context.Context, publish func(types.Snapshot)) error {
+	a := m.agent
+	isPrepared := func(device string) bool {
+		_, _, found := a.Tables.Allocations.Get(a.Tables.DB.ReadTxn(), tables.AllocationsByDevice(device))
+		return found
+	}
+	var found types.Snapshot
+	scan := func() { found = a.sim.kernel.snapshot(isPrepared, func(device string) bool { return a.away[device] }) }
+	for {
+		a.sim.do(&call{
+			process: a.process, key: "discover", poll: true, takes: span{150 * time.Millisecond, 4 * time.Second},
+			effect: scan,
+		})
+		publish(found)
+	}
+}
+
+func (m virtualManager) Run(ctx context.Context, publish func(types.Snapshot)) error {
+	virtual := []types.Device{&device{Name: "dummy0", Kernel: "dummy0", VF: vfCount, Virtual: true}}
+	if m.agent.sim.hasKinds() {
+		virtual = append(virtual, parent{&device{Name: sharedNIC}})
+	}
+	publish(types.Snapshot{Devices: virtual})
+	<-ctx.Done()
+	return nil
+}
 
 func (m manager) RestoreDevice(data []byte) (types.Device, error) {
 	return m.Decode(data, agentdevice.ClaimStatus)
@@ -154,7 +186,7 @@ func (m manager) decodeRecord(data []byte) (*device, error) {
 	if d.Original == nil {
 		return nil, errors.New("original: is missing, the device was not prepared")
 	}
-	if v := m.kernel.vf(d.Name); v.present {
+	if v := m.agent.sim.kernel.vf(d.Name); v.present {
 		d.Group = v.iommuGroup
 		if !d.Original.Rebound {
 			d.Driver = cmp.Or(v.driver, d.Driver)

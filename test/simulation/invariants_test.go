@@ -82,7 +82,7 @@ func (s *sim) checkHolders() {
 		return
 	}
 	holders := map[string]*tables.DRAAllocation{}
-	for row := range a.allocations.All(a.db.ReadTxn()) {
+	for row := range a.Tables.Allocations.All(a.Tables.DB.ReadTxn()) {
 		if other := holders[row.DeviceName]; other != nil {
 			s.fail("device %s has two claims: %s and %s", row.DeviceName, other.Claim(), row.Claim())
 		}
@@ -97,8 +97,8 @@ func (s *sim) checkCommitted() {
 	if a == nil || s.mutant != (mutant{}) && !s.mutant.neverCommits {
 		return
 	}
-	entries := a.journal.Entries()
-	for row := range a.allocations.All(a.db.ReadTxn()) {
+	entries := a.Journal.Entries()
+	for row := range a.Tables.Allocations.All(a.Tables.DB.ReadTxn()) {
 		if !row.State.Releasing() && !slices.ContainsFunc(entries, func(e *journal.Entry) bool {
 			return e.Name == row.DeviceName && e.ClaimUID == row.ClaimUID && e.Committed
 		}) {
@@ -234,12 +234,12 @@ func (s *sim) violations() []string {
 			say("%s is not published", v)
 		}
 	}
-	for row := range a.allocations.All(a.db.ReadTxn()) {
+	for row := range a.Tables.Allocations.All(a.Tables.DB.ReadTxn()) {
 		if c := allocated[row.DeviceName]; c == nil || c.uid != row.ClaimUID {
 			say("prepared device %s for claim %s: %s %s", row.DeviceName, row.Claim(), row.Summary(), row.Error)
 		}
 	}
-	for _, e := range a.journal.Entries() {
+	for _, e := range a.Journal.Entries() {
 		if c := allocated[e.Name]; c == nil || c.uid != e.ClaimUID || e.Quarantine != "" {
 			say("journal entry of %s for claim %s, quarantine %q", e.Name, e.Claim(), e.Quarantine)
 		}

@@ -446,7 +446,7 @@ func (k *kernel) check(actor string, row *tables.DRAAllocation) error {
 }
 
 // snapshot returns the VFs as discovery sees them.
-func (k *kernel) snapshot(prepared, away, quarantined func(string) bool) types.Snapshot {
+func (k *kernel) snapshot(prepared, away func(string) bool) types.Snapshot {
 	var s types.Snapshot
 	for _, v := range k.vfs {
 		if v.virtual {
@@ -454,7 +454,7 @@ func (k *kernel) snapshot(prepared, away, quarantined func(string) bool) types.S
 		}
 		d := &device{Name: v.name, VF: v.id, PFName: k.sim.pfOf(v), Driver: v.driver, Group: v.iommuGroup}
 		switch {
-		case !v.present, quarantined(v.name):
+		case !v.present:
 			continue
 		case away(v.name):
 			d.Driver = v.ofNode // it is published with its original driver

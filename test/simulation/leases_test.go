@@ -225,7 +225,7 @@ func keepLeases(s *sim) {
 
 	s.dhcp.down = true
 	s.runFor(leaseTime+time.Second, func() bool { return false })
-	for row := range s.agent.allocations.All(s.agent.db.ReadTxn()) {
+	for row := range s.agent.Tables.Allocations.All(s.agent.Tables.DB.ReadTxn()) {
 		if row.LostLease() != row.Config.UsesDHCP() || leases() != 0 {
 			s.fail("%s: LostLease is %v without a server, and %d leases are left",
 				row.DeviceName, row.LostLease(), leases())

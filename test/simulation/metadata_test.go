@@ -22,12 +22,14 @@ import (
 	"k8s.io/utils/ptr"
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/metadata"
 )
 
-// pluginDir survives a reboot.
-func (s *sim) pluginDir() string   { return s.dir + "-plugin" }
+// kubeletDir survives a reboot.
+func (s *sim) kubeletDir() string  { return s.dir + "-kubelet" }
+func (s *sim) pluginDir() string   { return dra.PluginDir(s.kubeletDir(), driverName) }
 func (s *sim) metadataDir() string { return filepath.Join(s.pluginDir(), "dra-device-metadata") }
 
 func (s *sim) claimMetadataDir(claim string) string {
@@ -45,7 +47,7 @@ func metadataID(claim kubetypes.UID, request string) string {
 // describe writes the claim's metadata files, as package dra and kubeletplugin do before they answer kubelet.
 func (a *agentRun) describe(ctx context.Context, claim *resourceapi.ResourceClaim, devices []kubeletplugin.Device) error {
 	s := a.sim
-	s.do(&call{process: a.process, key: "complete claim " + claim.Name, effect: func() { a.metadata.Complete(claim.UID, devices) }})
+	s.do(&call{process: a.process, key: "complete claim " + claim.Name, effect: func() { a.Metadata.Complete(claim.UID, devices) }})
 	for i, d := range devices {
 		var err error
 		what := "write metadata of claim " + claim.Name + " " + d.Requests[0]
@@ -64,7 +66,7 @@ func (a *agentRun) describe(ctx context.Context, claim *resourceapi.ResourceClai
 // writeMetadata writes a request's files in kubeletplugin's format. That library writes them only inside its gRPC
 // server.
 func (a *agentRun) writeMetadata(claim *resourceapi.ResourceClaim, request string, devices []kubeletplugin.Device) error {
-	ops := a.metadata.Operations()
+	ops := a.Metadata.Operations()
 	path := filepath.Join(a.sim.claimMetadataDir(claim.Name), request, "metadata.json")
 	said := v1beta1.DeviceMetadata{
 		TypeMeta:   metav1.TypeMeta{APIVersion: v1beta1.SchemeGroupVersion.String(), Kind: "DeviceMetadata"},
@@ -101,7 +103,7 @@ func (a *agentRun) writeMetadata(claim *resourceapi.ResourceClaim, request strin
 
 // removeMetadata removes the files, as kubeletplugin does after Unprepare.
 func (a *agentRun) removeMetadata(claim *claimInfo) error {
-	ops := a.metadata.Operations()
+	ops := a.Metadata.Operations()
 	if err := ops.RemoveAll(a.sim.claimMetadataDir(claim.name)); err != nil {
 		return err
 	}

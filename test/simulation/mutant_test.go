@@ -7,14 +7,17 @@ import (
 	"context"
 	"sync"
 
+	"github.com/cilium/hive/cell"
 	"github.com/cilium/statedb"
 	"github.com/prometheus/client_golang/prometheus"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/test/agenttest"
 )
 
 // mutant disables one safeguard of the driver from the outside. The simulation must detect every mutant.
@@ -59,6 +62,23 @@ type mutant struct {
 	forgetPF bool
 }
 
+// cells replaces the job that the mutant breaks.
+func (m mutant) cells(a *agentRun) []cell.Cell {
+	switch {
+	case m.keepAll:
+		return []cell.Cell{agenttest.ReplaceJob("addresses", agenttest.Idle)}
+	case m.noReassign:
+		return []cell.Cell{agenttest.ReplaceJob("claim-steps", func(ctx context.Context) {
+			if a.Jobs.Phases.Wait(ctx, phase.Serving) {
+				a.Manager.Enable(allocation.StepLease, allocation.StepProbe, allocation.StepRepair, allocation.StepRules,
+					allocation.StepRelease, allocation.StepRecheck, allocation.StepReleaseOrphan)
+			}
+			<-ctx.Done()
+		})}
+	}
+	return nil
+}
+
 // noted returns the form of the prepared device that the journal receives.
 func (m mutant) noted(row *tables.DRAAllocation) *tables.DRAAllocation {
 	return row.With(func(r *tables.DRAAllocation) {
@@ -94,9 +114,9 @@ func (m mutant) unprepare(ctx context.Context, a *agentRun, claim kubetypes.UID)
 		unlock := sync.OnceFunc(held.Unlock)
 		defer unlock()
 		node := &simNode{a}
-		deps := node.dependencies()
+		deps := a.ForExecutor
 		deps.Devices = lettingGo{node, unlock}
-		params.Executor = executor.New(params.Logger, a.db, neverReleasing{a.allocations}, deps,
+		params.Executor = executor.New(params.Logger, a.Tables.DB, neverReleasing{a.Tables.Allocations}, deps,
 			must(executor.NewMetrics(prometheus.NewRegistry())))
 	default:
 		return a.Manager.Unprepare(ctx, claim)

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"log/slog"
 	"slices"
 	"strings"
@@ -16,12 +15,6 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claim/claimtest/fakenode"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claim/executor"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/dad"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/dhcp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
@@ -98,9 +91,9 @@ func (w *simNode) Attach(ctx context.Context, netns string, dev types.Device, li
 
 func (w *simNode) Detach(ctx context.Context, netns string, dev types.Device) error {
 	if w.sim.mutant.returnFirst {
-		for row := range w.allocations.List(w.db.ReadTxn(), tables.AllocationsByDevice(dev.IfName())) {
+		for row := range w.Tables.Allocations.List(w.Tables.DB.ReadTxn(), tables.AllocationsByDevice(dev.IfName())) {
 			if row.State.Releasing() {
-				w.allocator.Allocator.Release(ctx, row)
+				w.Allocator.Allocator.Release(ctx, row)
 			}
 		}
 	}
@@ -115,25 +108,21 @@ func (w *simNode) Detach(ctx context.Context, netns string, dev types.Device) er
 }
 
 func (w *simNode) Announce(*types.Attachment, types.DeviceConfig) {}
-func (w *simNode) Of(d *tables.DRADevice, _ iter.Seq[*tables.DRAAllocation]) string {
-	return poolOf(d.Name)
-}
-func (w *simNode) ClaimParameters(string) (string, bool) { return v2alpha1.ClaimsAny, true }
-func (w *simNode) AllocateOnly(pool string) bool         { return pool == takenNIC }
 
-func (w *simNode) Allocate(ctx context.Context, row *tables.DRAAllocation, note func(*tables.DRAAllocation) error) (*tables.DRAAllocation, error) {
-	return w.sim.mutant.take(ctx, w.allocator, row, note)
+func (w *simNode) Allocate(ctx context.Context, row *tables.DRAAllocation, note func(*tables.DRAAllocation) error,
+) (*tables.DRAAllocation, error) {
+	return w.sim.mutant.take(ctx, w.Allocator, row, note)
 }
 
 func (w *simNode) Release(ctx context.Context, row *tables.DRAAllocation) {
 	if w.sim.mutant.keepAll { // The allocator does not run, and this mutant is about the addresses that leak.
-		w.allocator.Allocator.Release(ctx, row)
+		w.Allocator.Allocator.Release(ctx, row)
 		return
 	}
-	w.allocator.Release(ctx, row)
+	w.Allocator.Release(ctx, row)
 }
 
-func (w *simNode) ReleaseRetained(claim kubetypes.UID) { w.allocator.ReleaseRetained(claim) }
+func (w *simNode) ReleaseRetained(claim kubetypes.UID) { w.Allocator.ReleaseRetained(claim) }
 
 func (w *simNode) Locate(ctx context.Context, netns string, dev types.Device) (seen links.Location, err error) {
 	err = w.ask(ctx, "where is "+dev.IfName()+", "+netns, nil, func() error {
@@ -287,27 +276,27 @@ func (w *simNode) file(what string, work func() error) (err error) {
 }
 
 func (w *simNode) OpenGate(g cdi.Gate) error {
-	return w.file("open the gate of "+string(g.Claim)+" for "+g.Sandbox, func() error { return w.gate.OpenGate(g) })
+	return w.file("open the gate of "+string(g.Claim)+" for "+g.Sandbox, func() error { return w.Gate.OpenGate(g) })
 }
 
 func (w *simNode) CloseGate(claim kubetypes.UID) {
 	w.sim.do(&call{process: w.process, key: "close the gate of " + string(claim), effect: func() {
 		if !w.sim.mutant.openGates {
-			w.gate.CloseGate(claim)
+			w.Gate.CloseGate(claim)
 		}
 	}})
 }
 
 func (w *simNode) WasOpened(claim kubetypes.UID, sandbox string) bool {
-	return w.gate.WasOpened(claim, sandbox)
+	return w.Gate.WasOpened(claim, sandbox)
 }
 
 func (w *simNode) CloseOtherGates(claims []kubetypes.UID) {
-	w.sim.do(&call{process: w.process, key: fmt.Sprint("close gates but ", claims), effect: func() { w.gate.CloseOtherGates(claims) }})
+	w.sim.do(&call{process: w.process, key: fmt.Sprint("close gates but ", claims), effect: func() { w.Gate.CloseOtherGates(claims) }})
 }
 
 func (w *simNode) ReadMarkers(environment, devices []string) []cdi.Marker {
-	return w.gate.ReadMarkers(environment, devices)
+	return w.Gate.ReadMarkers(environment, devices)
 }
 
 func (w *simNode) Update(rows []*tables.DRAAllocation) error {
@@ -315,14 +304,14 @@ func (w *simNode) Update(rows []*tables.DRAAllocation) error {
 		if w.sim.mutant.undescribed {
 			return nil
 		}
-		return w.metadata.Update(rows)
+		return w.Metadata.Update(rows)
 	})
 }
 
 func (w *simNode) RemoveMetadata(claim tables.ClaimRef) {
 	w.sim.do(&call{process: w.process, key: "undescribe claim " + claim.Name, effect: func() {
 		if !w.sim.mutant.keepFiles {
-			w.metadata.Remove(claim)
+			w.Metadata.Remove(claim)
 		}
 	}})
 }
@@ -330,13 +319,13 @@ func (w *simNode) RemoveMetadata(claim tables.ClaimRef) {
 func (w *simNode) RemoveOtherMetadata(claims []tables.ClaimRef) {
 	w.sim.do(&call{process: w.process, key: "undescribe others", effect: func() {
 		if !w.sim.mutant.keepFiles {
-			w.metadata.RemoveOthers(claims)
+			w.Metadata.RemoveOthers(claims)
 		}
 	}})
 }
 
 func (w *simNode) RestoreSpecs() {
-	w.sim.do(&call{process: w.process, key: "keep descriptions", effect: w.metadata.RestoreSpecs})
+	w.sim.do(&call{process: w.process, key: "keep descriptions", effect: w.Metadata.RestoreSpecs})
 }
 
 func (w *simNode) Save(row *tables.DRAAllocation, committed bool) error {
@@ -345,36 +334,32 @@ func (w *simNode) Save(row *tables.DRAAllocation, committed bool) error {
 		if w.sim.mutant.forgetful {
 			return nil
 		}
-		return w.journal.Save(w.sim.mutant.noted(row), committed && !w.sim.mutant.neverCommits)
+		return w.Journal.Save(w.sim.mutant.noted(row), committed && !w.sim.mutant.neverCommits)
 	})
 }
 
 func (w *simNode) Remove(row *tables.DRAAllocation) error {
-	return w.file(fmt.Sprintf("forget %s of claim %s", row.DeviceName, row.ClaimName), func() error { return w.journal.Remove(row) })
+	return w.file(fmt.Sprintf("forget %s of claim %s", row.DeviceName, row.ClaimName), func() error { return w.Journal.Remove(row) })
 }
 
 func (w *simNode) MarkNeedsReprepare(claim tables.ClaimRef) (err error) {
 	// No failure is injected here. The driver cannot recover if this write fails and the agent exits before the retry.
 	w.sim.do(&call{process: w.process, key: "outstanding prepare of " + claim.Name, effect: func() {
 		if !w.sim.mutant.noReprepareMarker {
-			err = w.journal.MarkNeedsReprepare(claim)
+			err = w.Journal.MarkNeedsReprepare(claim)
 		}
 	}})
 	return err
 }
 
 func (w *simNode) ClearNeedsReprepare(claim kubetypes.UID) error {
-	if !slices.ContainsFunc(w.journal.ClaimsToReprepare(), func(c tables.ClaimRef) bool { return c.UID == claim }) {
+	if !slices.ContainsFunc(w.Journal.ClaimsToReprepare(), func(c tables.ClaimRef) bool { return c.UID == claim }) {
 		return nil
 	}
-	return w.file("settle "+string(claim), func() error { return w.journal.ClearNeedsReprepare(claim) })
+	return w.file("settle "+string(claim), func() error { return w.Journal.ClearNeedsReprepare(claim) })
 }
 
-func (w *simNode) ClaimsToReprepare() []tables.ClaimRef { return w.journal.ClaimsToReprepare() }
-
-func (w *simNode) Warn(sb types.Sandbox, reason, message string) {
-	w.sim.log("event for %s: %s: %s", sb.PodName, reason, message)
-}
+func (w *simNode) ClaimsToReprepare() []tables.ClaimRef { return w.Journal.ClaimsToReprepare() }
 
 // logHandler adds the driver's log messages to the trace.
 type logHandler struct {
@@ -431,18 +416,3 @@ type simMetadata struct{ *simNode }
 
 func (m simMetadata) Remove(claim tables.ClaimRef)          { m.RemoveMetadata(claim) }
 func (m simMetadata) RemoveOthers(claims []tables.ClaimRef) { m.RemoveOtherMetadata(claims) }
-
-// dependencies returns the executor's dependencies, with the real claim status writer.
-func (w *simNode) dependencies() executor.Dependencies {
-	leases := dhcp.Step{Servers: dhcpClient{w}}
-	return fakenode.Complete(executor.Dependencies{
-		Links: w, Devices: w, Journal: w, Addresses: w, Status: w.writer, Claims: w.writer, Gate: w,
-		Metadata: simMetadata{w}, Events: w, Clock: executor.SystemClock{},
-		AddressSteps: []executor.AddressStep{leases, &dad.Preventer{
-			Probes:    w,
-			Allocated: ipam.Replacer{Allocator: w.allocator.Allocator, Resolver: w.resolver, Governing: fakenode.OwnPool},
-			Leased:    leases, Events: w,
-		}},
-		Interfaces: w, EarlyGate: w, Restarts: w.restarts, Prober: w, Leases: leases, Rules: w.rules(),
-	})
-}

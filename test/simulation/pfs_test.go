@@ -49,14 +49,14 @@ func (s *sim) pfOf(v *vf) string {
 
 // offers returns what the agent's own code publishes. A device appears once for each claim that it can serve.
 func (a *agentRun) offers() (names []string) {
-	txn := a.db.ReadTxn()
+	txn := a.Tables.DB.ReadTxn()
 	var grouped []string
 	if a.sim.pf.publishesPF && !a.sim.pf.rolledBack {
 		grouped = []string{poolName}
 	}
-	all := pools.Assignment{poolName: statedb.Collect(a.devices.All(txn))}
+	all := pools.Assignment{poolName: statedb.Collect(a.Tables.Devices.All(txn))}
 	reserved, _ := a.Reservations.Get()
-	devices, _ := pools.Use{Prepared: statedb.Collect(a.allocations.All(txn)), Reserved: reserved}.GroupVFs(all, grouped)
+	devices, _ := pools.Use{Prepared: statedb.Collect(a.Tables.Allocations.All(txn)), Reserved: reserved}.GroupVFs(all, grouped)
 	describer := pools.NewDescriber(nodeName)
 	describer.Shares = true
 	resources, _ := describer.Slices(devices, nil, nil)

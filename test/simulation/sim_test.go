@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-// Package simulation runs the driver's claim and pod components in one process against a simulated kernel, container
-// runtime, API server and kubelet, in virtual time. Attachment, claim handling (including restore, status writing and
-// reassignment), the NRI hooks, the journal and the CDI files are real. Their callers and dependencies are simulated.
+// Package simulation runs the agent in one process against a simulated kernel, container runtime, API server and
+// kubelet, in virtual time. The agent's four parts are wired as in the product; wiring_test.go replaces what is outside
+// them.
 //
 // Every call from the driver to a dependency blocks until the simulation runs it. Calls run one at a time, with an
 // order and delays that the seed chooses, and nothing else runs while a call takes effect. Any two calls can thus run

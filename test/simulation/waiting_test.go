@@ -21,8 +21,8 @@ import (
 )
 
 // restarts reports whether a pod's containers may wait in the gate hook. The other pods have restartPolicy Never.
-func (w *simNode) restarts(pod kubetypes.UID) bool {
-	return w.sim.seed%4 != 0 && w.sim.mutant == (mutant{}) && !strings.Contains(string(pod), "job")
+func (s *sim) restarts(pod string) bool {
+	return s.seed%4 != 0 && s.mutant == (mutant{}) && !strings.Contains(pod, "job")
 }
 
 // hookedGate accesses the gate's files as an agent with a gate hook does. The agent's own gate has no hook, because
@@ -36,12 +36,12 @@ func (s *sim) hookedGate() *cdi.Files {
 
 func (w *simNode) OpenEarly(g cdi.Gate) error {
 	return w.file("open early the gate of "+string(g.Claim), func() error {
-		w.gate.CloseGate(g.Claim)
+		w.Gate.CloseGate(g.Claim)
 		return w.sim.hookedGate().OpenEarly(g)
 	})
 }
 
-func (w *simNode) WaitingHook(claim kubetypes.UID) *specs.Hook { return w.gate.WaitingHook(claim) }
+func (w *simNode) WaitingHook(claim kubetypes.UID) *specs.Hook { return w.Gate.WaitingHook(claim) }
 
 // waitInHook mounts a container's files, and then holds the container back until its gates are open, as runc and the
 // gate hook do. It returns a reader of the mounted files, which does not see a file that was replaced meanwhile.

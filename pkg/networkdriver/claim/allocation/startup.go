@@ -99,7 +99,7 @@ func (s *Startup) readClaims(ctx context.Context) error {
 // devices keep their names until kubelet prepares the claim.
 type ReturningClaims struct {
 	Claims               ClaimGetter
-	Networks             *ipam.Client
+	Networks             ipam.Reader
 	Reservations         *pools.Reservations
 	Pools                *pools.Applied
 	DriverName, NodeName string

@@ -25,9 +25,8 @@ import (
 )
 
 const (
-	// PluginName and DefaultIndex identify the driver to the runtime, which orders plugins by their index.
-	PluginName   = "networkdriver"
-	DefaultIndex = "10"
+	// PluginName and an index identify the driver to the runtime, which orders plugins by their index.
+	PluginName = "networkdriver"
 
 	// registrationLimit is how long the runtime may take from the connection to the first request.
 	registrationLimit = 10 * time.Second

@@ -94,7 +94,7 @@ func startRuntime(t *testing.T, socket string, pods ...*api.PodSandbox) *testRun
 }
 
 func startPlugin(t *testing.T, f *fixture, socket string) *Plugin {
-	p := NewPlugin(socket, DefaultIndex, f.hooks, new(atomic.Bool), f.metrics, slog.New(slog.DiscardHandler))
+	p := NewPlugin(socket, "10", f.hooks, new(atomic.Bool), f.metrics, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- p.Run(ctx) }()
@@ -283,7 +283,7 @@ func TestReconnectWithinHalfASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		log := &testenv.LogBuffer{}
-		p := NewPlugin(socket, DefaultIndex, f.hooks, new(atomic.Bool), f.metrics, slog.New(slog.NewTextHandler(log, nil)))
+		p := NewPlugin(socket, "10", f.hooks, new(atomic.Bool), f.metrics, slog.New(slog.NewTextHandler(log, nil)))
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- p.Run(ctx) }()

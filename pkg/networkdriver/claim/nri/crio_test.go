@@ -57,7 +57,7 @@ func startModel(t *testing.T, f *fixture, name string) (*model, *Plugin) {
 	t.Cleanup(m.Stop)
 	m.lists.Store(0) // Start lists the sandboxes for plugins that the runtime starts itself
 
-	p := NewPlugin(socket, DefaultIndex, f.hooks, new(atomic.Bool), f.metrics, slog.New(slog.DiscardHandler))
+	p := NewPlugin(socket, "10", f.hooks, new(atomic.Bool), f.metrics, slog.New(slog.DiscardHandler))
 	f.hooks.PreparedPods = func() []kubetypes.UID { return []kubetypes.UID{"pod"} }
 	p.relistDelays = concurrency.NewBackoff(testRelistDelay, testRelistDelay)
 	done := make(chan error)

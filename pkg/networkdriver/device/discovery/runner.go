@@ -22,12 +22,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// JobPrefix starts the name of each device manager's job.
-const JobPrefix = "device-manager-"
-
 // JobName returns the name of a device manager's job.
 func JobName(manager types.DeviceManagerType) string {
-	return JobPrefix + manager.String()
+	return "device-manager-" + manager.String()
 }
 
 // Configs holds the configuration of the device managers. It is nil when all of them are disabled.

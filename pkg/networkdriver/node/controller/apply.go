@@ -60,7 +60,7 @@ func (c *Controller) apply(ctx context.Context) {
 		c.configure(ctx, active)
 	}
 	if s := c.session; !s.registersAs(spec) {
-		message := fmt.Sprintf("driverName and draRegistration settings are read when the agent starts: it is registered as %s, restart it to change them", s.Spec.DriverName)
+		message := fmt.Sprintf("driverName and draRegistration settings are read when the agent starts: it is registered as %s, restart it to change them", s.Driver.Spec.DriverName)
 		log.Warn("A change in the node config needs a restart of the agent", "reason", message)
 		c.restart = &nodestatus.Problem{Reason: nodestatus.ReasonRestartRequired, Message: message}
 	}
@@ -75,7 +75,7 @@ func (c *Controller) startFromLast(cause string) {
 	if c.session != nil {
 		return
 	}
-	last, err := c.NewJournal("").LastConfig()
+	last, err := c.NewJournal().LastConfig()
 	if err != nil || last == nil {
 		if err != nil {
 			c.Logger.Error("The API server does not answer, and the saved node config cannot be read; the driver waits", "error", err)
@@ -102,7 +102,7 @@ func (c *Controller) startFromLast(cause string) {
 // forgetLast removes the saved node config, so that an agent that starts while the API server is unreachable does not
 // use a deleted config.
 func (c *Controller) forgetLast() {
-	if err := c.NewJournal("").SaveConfig(nil, nil, nil); err != nil {
+	if err := c.NewJournal().SaveConfig(nil, nil, nil); err != nil {
 		c.Logger.Error("Cannot remove the saved node config; an agent that starts while the API server is unreachable would use the deleted config", "error", err)
 	}
 }
@@ -143,7 +143,7 @@ func (c *Controller) serveExisting(ctx context.Context, driverName string) {
 
 // hasDevices reports whether there are devices to manage, either in the journal or allocated to pods on this node.
 func (c *Controller) hasDevices(ctx context.Context, driverName string) (bool, error) {
-	records := c.NewJournal("")
+	records := c.NewJournal()
 	if err := records.Open(); err != nil {
 		return false, err
 	}
@@ -162,10 +162,10 @@ func (c *Controller) hasDevices(ctx context.Context, driverName string) (bool, e
 
 // registersAs reports whether spec has the driver name and registration settings that the session started with.
 func (s *Session) registersAs(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) bool {
-	return spec.DriverName == s.Spec.DriverName &&
-		spec.DraRegistrationRetryInterval == s.Spec.DraRegistrationRetryInterval &&
-		spec.DraRegistrationTimeout == s.Spec.DraRegistrationTimeout &&
-		spec.DraRegistrationMaxAttempts == s.Spec.DraRegistrationMaxAttempts
+	return spec.DriverName == s.Driver.Spec.DriverName &&
+		spec.DraRegistrationRetryInterval == s.Driver.Spec.DraRegistrationRetryInterval &&
+		spec.DraRegistrationTimeout == s.Driver.Spec.DraRegistrationTimeout &&
+		spec.DraRegistrationMaxAttempts == s.Driver.Spec.DraRegistrationMaxAttempts
 }
 
 // configureSession gives the session the pools and device managers of the config, or none of them if it is nil. What
@@ -181,8 +181,8 @@ func (c *Controller) configureSession(config *wishes.Merged, isRestored bool) {
 	}
 	s.Kubelet.SetPools(config.Spec.Pools)
 	s.Configs.Set(config.Spec.DeviceManagerConfigs)
-	if !s.isConfigured {
-		s.isConfigured = true
+	if !c.isConfigured {
+		c.isConfigured = true
 		s.expectManagers()
 		c.Phases.Complete(phase.Configured)
 	}

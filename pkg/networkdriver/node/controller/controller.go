@@ -25,13 +25,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/admission/consumers"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claim/nri"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/usage"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicecell"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
@@ -39,10 +40,11 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodeconfig"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/clusterview"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/containerfiles/metadata"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/bandwidth"
+	"github.com/cilium/networkdriver/pkg/networkdriver/wiring"
 	"github.com/cilium/networkdriver/pkg/nic/tuning"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -81,9 +83,9 @@ type Params struct {
 	// Silent lists the PFs that report no counters for VFs with a userspace driver.
 	Silent *concurrency.Watchable[[]string]
 
-	// NewJournal returns the node's journal. Before the session exists, the controller uses a journal without a driver
-	// name, which only reads entries and the saved NodeConfig.
-	NewJournal func(driverName string) *journal.Journal
+	// NewJournal returns a journal without a driver name, which only reads entries and the saved NodeConfig. The
+	// controller uses it before the session exists.
+	NewJournal func() *journal.Journal
 	// NewSession is called at most once. fromLast is true if spec is the saved one, because the API server is silent.
 	NewSession func(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fromLast bool) *Session
 }
@@ -91,12 +93,19 @@ type Params struct {
 // Session has the components that depend on the driver's name, as far as the controller configures them or reports
 // their state. A session lasts until the agent stops.
 type Session struct {
-	// Spec is the config that the session started with. It determines the registration with kubelet.
-	Spec v2alpha1.CiliumNetworkDriverNodeConfigSpec
+	cell.In
+
+	Driver wiring.Driver
 	// Configs holds the configuration of the device managers.
-	Configs   discovery.Configs
-	Managers  []*discovery.Runner
+	Configs   *discovery.Configs
+	Managers  devicecell.Runners
 	Inventory *discovery.Inventory
+	// Leftovers is the tuning that releases could not restore.
+	Leftovers *tuning.Leftovers
+
+	Rules    pod.Rules
+	Gate     *cdi.Files
+	Metadata *metadata.Files
 
 	Journal   *journal.Journal
 	Startup   *allocation.Startup
@@ -105,18 +114,8 @@ type Session struct {
 	Reservations *pools.Reservations
 	Consumers    *consumers.Checker
 	IPAM         *ipam.BackgroundAllocator
-	Bandwidth    *bandwidth.Limiter
-	Gate         *cdi.Files
-	Metadata     *metadata.Files
-	NRI          *nri.Plugin
+	NRI          claim.Runtime
 	Kubelet      *dra.Driver
-	// Leftovers is the tuning that releases could not restore.
-	Leftovers tuning.Leftovers
-	// Tester is nil until the prepared devices are known.
-	Tester atomic.Pointer[devicecheck.Tester]
-
-	// isConfigured is true once the device managers have their first configuration.
-	isConfigured bool
 }
 
 // Controller follows the NodeConfig: it starts the session, keeps it configured, and reports its status.
@@ -124,6 +123,8 @@ type Controller struct {
 	Params
 	// OutsideClusterCIDRs names the API servers that --cluster-cidrs omits, or is "".
 	OutsideClusterCIDRs concurrency.Watchable[string]
+	// Tester is nil until the prepared devices are known.
+	Tester atomic.Pointer[devicecheck.Tester]
 	// notReady is the reason why the driver is not serving. The readiness check reports it.
 	notReady atomic.Pointer[nodestatus.Problem]
 	// lastView is the input of the latest status.
@@ -157,6 +158,8 @@ type Controller struct {
 	// last is set while config comes from the journal, because the API server has not answered.
 	last    *nodestatus.Problem
 	session *Session
+	// isConfigured is true once the device managers have their first configuration.
+	isConfigured bool
 	// applied is the config to save in the journal.
 	applied concurrency.Watchable[*applied]
 }
@@ -237,13 +240,7 @@ func (c *Controller) Run(ctx context.Context, health cell.Health) error {
 			}
 		case event := <-events:
 			maxWait.Stop()
-			c.config = event.Config
-			c.last = nil
-			c.waiting = nil
-			c.NodeMetrics.LastConfig.Set(0)
-			if c.tooOld == nil {
-				c.apply(ctx)
-			}
+			c.Follow(ctx, event.Config)
 		case <-maxWait.C:
 			c.startFromLast("the API server has not answered since the agent started")
 		case <-c.passes.due:
@@ -255,6 +252,17 @@ func (c *Controller) Run(ctx context.Context, health cell.Health) error {
 		<-changed
 	}
 	return nil
+}
+
+// Follow takes the node config that the API server has, or nil if there is none. It must not be called beside Run.
+func (c *Controller) Follow(ctx context.Context, config *v2alpha1.CiliumNetworkDriverNodeConfig) {
+	c.config = config
+	c.last = nil
+	c.waiting = nil
+	c.NodeMetrics.LastConfig.Set(0)
+	if c.tooOld == nil {
+		c.apply(ctx)
+	}
 }
 
 // checkKubernetes returns the reason why the cluster is not supported, or nil. On an unsupported cluster the driver

@@ -143,7 +143,7 @@ func (c *Controller) view(watch *statedb.WatchSet) nodestatus.View {
 	gate, gateChanged := c.session.Gate.State()
 
 	v := nodestatus.View{
-		DriverName:  c.session.Spec.DriverName,
+		DriverName:  c.session.Driver.Name(),
 		Gate:        gate,
 		NoMetadata:  c.session.Metadata.Disabled(),
 		Allocations: statedb.Collect(allocations),
@@ -194,9 +194,9 @@ func (c *Controller) view(watch *statedb.WatchSet) nodestatus.View {
 	managed, managedChanged := c.NetManagers.Problems()
 	watch.Add(managedChanged)
 	v.Add(managed)
-	unlimited, unlimitedChanged := c.session.Bandwidth.Problems()
-	watch.Add(unlimitedChanged)
-	v.Add(unlimited)
+	lacking, lackingChanged := c.session.Rules.Problems()
+	watch.Add(lackingChanged)
+	v.Add(lacking)
 	untuned, untunedChanged := c.session.Leftovers.Problems()
 	watch.Add(untunedChanged)
 	v.Add(untuned)
@@ -232,12 +232,12 @@ func (c *Controller) ReportIdle(health cell.Health, message string) {
 
 // CheckDevice implements [checkreport.Agent].
 func (c *Controller) CheckDevice(ctx context.Context, r checkreport.DeviceRequest) (checkreport.DeviceReport, error) {
-	s := c.startedSession()
-	if s == nil || s.Tester.Load() == nil {
+	tester := c.Tester.Load()
+	if tester == nil {
 		return checkreport.DeviceReport{},
 			errors.New("the agent manages no devices yet; the check without --device shows why")
 	}
-	return s.Tester.Load().Test(ctx, r)
+	return tester.Test(ctx, r)
 }
 
 // CheckNode implements [checkreport.Agent].

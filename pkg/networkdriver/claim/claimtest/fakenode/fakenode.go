@@ -23,8 +23,8 @@ import (
 
 type row = *tables.DRAAllocation
 
-// Complete fills the nil fields of a struct of dependencies. A function returns zero values, and an interface gets the
-// fake that implements it. An optional field, and an interface that no fake implements, stay nil.
+// Complete fills the nil fields of a struct of dependencies. A function returns zero values, a slice is empty, and an
+// interface gets the fake that implements it. An optional field, and an interface that no fake implements, stay nil.
 func Complete[Dependencies any](deps Dependencies) Dependencies {
 	fakes := []any{Node{}, interfaces{}, leases{}, drops{}, rdmaFiles{}, cluster{}}
 	for declared, field := range reflect.ValueOf(&deps).Elem().Fields() {
@@ -37,6 +37,8 @@ func Complete[Dependencies any](deps Dependencies) Dependencies {
 				}
 				return results
 			}))
+		case t.Kind() == reflect.Slice && field.IsNil():
+			field.Set(reflect.MakeSlice(t, 0, 0))
 		case t.Kind() == reflect.Interface:
 			for _, fake := range fakes {
 				if field.IsNil() && reflect.TypeOf(fake).Implements(t) {

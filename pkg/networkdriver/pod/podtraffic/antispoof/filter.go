@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
-	"log/slog"
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
@@ -33,18 +32,25 @@ type Pods interface {
 	MayHaveNetRaw(pod kubetypes.UID) bool
 }
 
+// Links reads the interfaces in pods.
+type Links interface {
+	// ReadSources completes the sources from the pod's kernel, in which an ordinary pod can change nothing. If the
+	// interface may send from the addresses of others, it also keeps the kernel from using those in its ARP requests.
+	ReadSources(netns string, w Wanted) (firewall.Sources, error)
+}
+
 // Filter decides what each interface may send as. In its methods, pod has all devices of the interface's pod.
 type Filter struct {
-	Logger *slog.Logger
-	Rules  Rules
-	XDP    XDP
-	Pods   Pods
+	Links Links
+	Rules Rules
+	XDP   XDP
+	Pods  Pods
 }
 
 // plan is what memory says about an interface. It has an exemption, or wants rules, or has no link to check.
 type plan struct {
 	exemption gap
-	wanted    *wanted
+	wanted    *Wanted
 	// known is false if the agent has not read the pod.
 	known bool
 }
@@ -144,8 +150,8 @@ func (f *Filter) setRules(i podinterface.Interface, p plan, isNew bool) ([]gap, 
 
 // install creates rules only if asked to, and so leaves alone a running pod that has none. Such a pod may need
 // allowSpoofing, which its network could not have when the pod joined it.
-func (f *Filter) install(netns, name string, w wanted, create bool) ([]gap, error) {
-	sources, err := w.read(f.Logger, netns)
+func (f *Filter) install(netns, name string, w Wanted, create bool) ([]gap, error) {
+	sources, err := f.Links.ReadSources(netns, w)
 	if err != nil {
 		return nil, err
 	}

@@ -87,7 +87,7 @@ func newFixture(t testing.TB) *fixture {
 			Addresses: []netip.Prefix{prefix("192.0.2.5/24"), prefix("2001:db8::5/64")},
 		}},
 	}}
-	f.Filter = &Filter{Logger: slog.New(slog.DiscardHandler), Rules: recording, XDP: &f.xdp, Pods: &f.fakePods}
+	f.Filter = &Filter{Links: KernelLinks{Logger: slog.New(slog.DiscardHandler)}, Rules: recording, XDP: &f.xdp, Pods: &f.fakePods}
 	return f
 }
 

@@ -60,7 +60,7 @@ func (f *Filter) exemption(row *tables.DRAAllocation) (_ gap, known bool) {
 
 // gapsBesideRules returns what stays open on an interface that has its rules. The messages name no tenant, because the
 // node's status may have them.
-func (f *Filter) gapsBesideRules(row *tables.DRAAllocation, w wanted) (gaps []gap) {
+func (f *Filter) gapsBesideRules(row *tables.DRAAllocation, w Wanted) (gaps []gap) {
 	hasNetRaw := f.Pods.MayHaveNetRaw(row.PodUID)
 	if err := f.XDP.Gap(row.PodUID); err != nil && hasNetRaw {
 		gaps = append(gaps, gap{reason: reasonXDPAllowed, message: canForge + " through an AF_XDP socket: " + err.Error()})

@@ -28,11 +28,13 @@ var (
 // maxRead bounds the addresses, and the routers, that a link's router advertisements can add to the rules.
 const maxRead = 16
 
-// read completes the sources from the pod's kernel, in which an ordinary pod can change nothing. If the interface may
-// send from the addresses of others, read also keeps the kernel from using those in its ARP requests.
-func (w wanted) read(log *slog.Logger, netns string) (firewall.Sources, error) {
+// KernelLinks implements [Links] on the real kernel.
+type KernelLinks struct{ Logger *slog.Logger }
+
+// ReadSources implements [Links].
+func (k KernelLinks) ReadSources(netns string, w Wanted) (firewall.Sources, error) {
 	s := w.sources
-	c, err := rtlink.DialPath(log, netns)
+	c, err := rtlink.DialPath(k.Logger, netns)
 	if err != nil {
 		return s, err
 	}
@@ -101,7 +103,7 @@ func (o sibling) addSLAAC(c *rtlink.Conn, addrs []netip.Addr, to *firewall.Elsew
 }
 
 // readLinks adds the links' names and MAC addresses, and returns the link that has the IP addresses.
-func (w wanted) readLinks(c *rtlink.Conn, s *firewall.Sources) (upper netlink.Link, err error) {
+func (w Wanted) readLinks(c *rtlink.Conn, s *firewall.Sources) (upper netlink.Link, err error) {
 	for _, l := range w.links {
 		upper, err = c.RequireIndex(l.index)
 		if err != nil {
@@ -187,7 +189,7 @@ func ipvlanID(netns string, link *netlink.LinkAttrs) (id [8]byte, _ error) {
 }
 
 // readRouters adds the routers whose advertisements have given the interface an address.
-func (w wanted) readRouters(c *rtlink.Conn, l netlink.Link, s *firewall.Sources) error {
+func (w Wanted) readRouters(c *rtlink.Conn, l netlink.Link, s *firewall.Sources) error {
 	if len(w.learned) == 0 && !w.hasSLAAC {
 		return nil
 	}

@@ -25,8 +25,8 @@ import (
 //   - Elsewhere.Except has 192.168.1.0/24. If net3 had an address in that subnet, net1 could not send from it, because
 //     it may belong to a neighbor of net1.
 
-// wanted is what the rows say about an interface's sources. [wanted.read] adds what only the kernel knows.
-type wanted struct {
+// Wanted is what the rows say about an interface's sources. [Wanted.read] adds what only the kernel knows.
+type Wanted struct {
 	sources firewall.Sources
 	links   []link
 	// learned are the interface's addresses from SLAAC.
@@ -67,10 +67,10 @@ type link struct {
 	mac   string
 }
 
-func wantedOf(i podinterface.Interface, pod []*tables.DRAAllocation) wanted {
+func wantedOf(i podinterface.Interface, pod []*tables.DRAAllocation) Wanted {
 	config := i.Config()
 	own := prefixesOf(i)
-	w := wanted{learned: i.Link().Learned, hasSLAAC: config.SLAAC() != nil, sources: firewall.Sources{
+	w := Wanted{learned: i.Link().Learned, hasSLAAC: config.SLAAC() != nil, sources: firewall.Sources{
 		Addresses: addressesIn(own), Routers: config.Routers(), Tags: tagsOf(config),
 		Infrastructure: config.Joined != nil && config.Joined.AllowInfrastructure,
 		FollowsParent:  i.Stored().PreparedDevice.Link().Kind == "ipvlan",
@@ -118,7 +118,7 @@ func wantedOf(i podinterface.Interface, pod []*tables.DRAAllocation) wanted {
 
 // addOther allows the addresses of another interface of the pod, because Linux sends from any of its addresses through
 // the interface that has the route.
-func (w *wanted) addOther(i, own podinterface.Interface) {
+func (w *Wanted) addOther(i, own podinterface.Interface) {
 	s := &w.sources
 	config := i.Config()
 	addrs := slices.DeleteFunc(addressesIn(prefixesOf(i)), netip.Addr.IsLinkLocalUnicast)

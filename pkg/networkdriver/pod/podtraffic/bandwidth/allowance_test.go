@@ -249,6 +249,7 @@ func TestLimitAcrossReleases(t *testing.T) {
 		"tc filter add dev net1 ingress prio 28260 u32 match u32 0 0 action mirred egress redirect dev " + ifb)
 	pod.row.Config.Joined.Bandwidth = types.Bandwidth{Egress: 2 * mega, Ingress: 2 * mega}
 	l := New(Params{
+		Queues: KernelQueues{quiet},
 		Logger: quiet, Networks: &podtraffic.LiveNetworks{}, Changed: func(string) {},
 		Rows: func() []*tables.DRAAllocation { return []*tables.DRAAllocation{pod.row} },
 	})

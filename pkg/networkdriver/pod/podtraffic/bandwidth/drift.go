@@ -23,7 +23,7 @@ func (l *Limiter) scan() {
 	drifted := sets.New[string]()
 	namespaces := sets.New[string]()
 	for _, i := range podinterface.Of(l.Rows()) {
-		if valueOf(i) != "" && canLimit(i) && !targetOf(i).has(l.Logger, i.Config().Bandwidth()) {
+		if valueOf(i) != "" && canLimit(i) && !l.Queues.Has(i, i.Config().Bandwidth()) {
 			drifted.Insert(i.ID())
 			namespaces.Insert(i.Stored().ClaimNamespace)
 		}

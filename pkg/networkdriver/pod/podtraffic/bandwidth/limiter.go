@@ -49,13 +49,15 @@ const recheckInterval = time.Minute
 type Params struct {
 	Logger   *slog.Logger
 	Networks *podtraffic.LiveNetworks
+	Queues   Queues
 	// Rows returns all prepared devices.
 	Rows func() []*tables.DRAAllocation
 	// Changed reports that interfaces in a namespace may be [Limiter.Outdated].
 	Changed func(namespace string)
-	// Remark sets a remark on a device's claim, or ends it if the message is empty.
-	Remark func(ctx context.Context, row *tables.DRAAllocation, reason, message string) error
 }
+
+// Remark sets a remark on a device's claim, or ends it if the message is empty.
+type Remark func(ctx context.Context, row *tables.DRAAllocation, reason, message string) error
 
 // Limiter applies the limits of networks to the node's pods.
 type Limiter struct {
@@ -83,13 +85,13 @@ func New(p Params) *Limiter {
 }
 
 // Run tries the limits that the operator announces, and looks for pods whose limit has drifted, until the context ends.
-func (l *Limiter) Run(ctx context.Context) {
+func (l *Limiter) Run(ctx context.Context, remark Remark) {
 	periodic := time.Tick(recheckInterval)
 	for {
 		announced, changed := l.Networks.Announced(annotation)
 		l.probeAnnounced(announced)
 		if l.Networks.IsKnown() && !concurrency.IsClosed(changed) {
-			l.reportBypasses(ctx, announced)
+			l.reportBypasses(ctx, announced, remark)
 		}
 		select {
 		case <-changed:
@@ -115,7 +117,7 @@ func obstacle(row *tables.DRAAllocation) *devicefit.Refusal {
 
 // reportBypasses says on the claim of each device that cannot have a limit whether its network has got one. Only
 // [Limiter.Permit] keeps such devices out of a network that has one already.
-func (l *Limiter) reportBypasses(ctx context.Context, byNetwork map[string]string) {
+func (l *Limiter) reportBypasses(ctx context.Context, byNetwork map[string]string, remark Remark) {
 	for _, row := range l.Rows() {
 		refusal := obstacle(row)
 		if row.Config.Joined == nil || refusal == nil {
@@ -126,7 +128,7 @@ func (l *Limiter) reportBypasses(ctx context.Context, byNetwork map[string]strin
 			message = problem.Sprintf("%s, so the pod has no limit, and cannot start again", refusal.Cause).
 				Fix("%s", refusal.Fix)
 		}
-		if err := l.Remark(ctx, row, claimdevices.ReasonLimitNotApplied, message); err != nil {
+		if err := remark(ctx, row, claimdevices.ReasonLimitNotApplied, message); err != nil {
 			l.Logger.Warn("Cannot report on a bandwidth limit, trying again later", "pod", row.Pod(), "error", err)
 		}
 	}

@@ -50,7 +50,7 @@ func inPod(row *tables.DRAAllocation) podtraffic.Target {
 
 // newLimiter returns a limiter on a kernel with all modules.
 func newLimiter(api podtraffic.NetworkReader) *Limiter {
-	l := New(Params{Logger: quiet, Networks: &podtraffic.LiveNetworks{API: api, Changed: func(string) {}}})
+	l := New(Params{Logger: quiet, Queues: KernelQueues{quiet}, Networks: &podtraffic.LiveNetworks{API: api, Changed: func(string) {}}})
 	l.try = func(types.Bandwidth) error { return nil }
 	return l
 }
@@ -125,16 +125,16 @@ func TestALimitThatCannotApplyIsReported(t *testing.T) {
 	}
 	remarks := map[string]string{}
 	l.Rows = func() []*tables.DRAAllocation { return rows }
-	l.Remark = func(_ context.Context, row *tables.DRAAllocation, reason, message string) error {
+	remark := func(_ context.Context, row *tables.DRAAllocation, reason, message string) error {
 		require.Equal(t, "LimitNotApplied", reason)
 		remarks[row.DeviceName] = message
 		return nil
 	}
-	l.reportBypasses(t.Context(), map[string]string{"lan": "2000/0"})
+	l.reportBypasses(t.Context(), map[string]string{"lan": "2000/0"}, remark)
 	require.NotContains(t, remarks, "kernel")
 	require.Contains(t, remarks["rdma"], "RDMA bypasses")
 	require.Contains(t, remarks["prebound"], "no kernel interface")
-	l.reportBypasses(t.Context(), map[string]string{"other": "2000/0"})
+	l.reportBypasses(t.Context(), map[string]string{"other": "2000/0"}, remark)
 	require.Equal(t, map[string]string{"rdma": "", "prebound": ""}, remarks)
 }
 

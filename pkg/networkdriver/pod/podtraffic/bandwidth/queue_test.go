@@ -76,7 +76,7 @@ func (h *host) podInterface() podinterface.Interface {
 
 func (h *host) limit(egress, ingress uint64) {
 	h.row.Config.Joined.Bandwidth = types.Bandwidth{Egress: egress, Ingress: ingress}
-	l := New(Params{Logger: quiet})
+	l := New(Params{Logger: quiet, Queues: KernelQueues{quiet}})
 	_, err := l.Apply(podtraffic.Target{Interface: h.podInterface(), At: podtraffic.Changed})
 	require.NoError(h.tb, err)
 	require.True(h.tb, targetOf(h.podInterface()).has(quiet, h.row.Config.Bandwidth()))
@@ -300,6 +300,7 @@ func TestDriftIsFoundAndRepaired(t *testing.T) {
 	ifb := targetOf(pod.podInterface()).ifbName()
 	var changed []string
 	l := New(Params{
+		Queues: KernelQueues{quiet},
 		Logger: quiet, Networks: &podtraffic.LiveNetworks{},
 		Rows:    func() []*tables.DRAAllocation { return []*tables.DRAAllocation{pod.row} },
 		Changed: func(namespace string) { changed = append(changed, namespace) },
@@ -351,5 +352,5 @@ func rates(state string) []string {
 
 func TestProbeOfThisKernel(t *testing.T) {
 	testenv.Privileged(t)
-	require.NoError(t, New(Params{Logger: quiet}).probe(types.Bandwidth{Egress: mega, Ingress: mega}))
+	require.NoError(t, New(Params{Logger: quiet, Queues: KernelQueues{quiet}}).probe(types.Bandwidth{Egress: mega, Ingress: mega}))
 }

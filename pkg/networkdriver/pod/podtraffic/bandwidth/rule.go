@@ -59,17 +59,16 @@ func (l *Limiter) Fetch(ctx context.Context, t podtraffic.Target) (podtraffic.Up
 
 // Apply implements [podtraffic.Rule]. It gives the interface the limit of its rows, or removes a former one.
 func (l *Limiter) Apply(t podtraffic.Target) (podinterface.Interface, error) {
-	link := targetOf(t.Interface)
 	limit := t.Config().Bandwidth()
-	if t.At == podtraffic.Changed && link.has(l.Logger, limit) {
+	if t.At == podtraffic.Changed && l.Queues.Has(t.Interface, limit) {
 		l.forgetDrift(t.Interface)
 		return t.Interface, nil
 	}
-	if t.At == podtraffic.Changed && limit.Egress != 0 && link.hasOwnQdisc(l.Logger) {
+	if t.At == podtraffic.Changed && limit.Egress != 0 && l.Queues.HasOwnQdisc(t.Interface) {
 		return t.Interface, problem.Errorf("the pod has given interface %s a root qdisc of its own", t.Name()).
 			Fix("delete that qdisc, or remove the network's spec.bandwidth.egress")
 	}
-	if err := link.set(l.Logger, limit); err != nil {
+	if err := l.Queues.Set(t.Interface, limit); err != nil {
 		err = fmt.Errorf("set the bandwidth limit of interface %s: %w", t.Name(), err)
 		return t.Interface, problem.InStage("move", err)
 	}

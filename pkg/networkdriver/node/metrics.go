@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package networkdriver
+package node
 
 import (
 	"slices"
 	"time"
 
+	"github.com/cilium/hive/cell"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
@@ -75,4 +76,24 @@ func registerMetrics(p Params) (*metrics, error) {
 		}
 	}
 	return m, nil
+}
+
+// partMetrics are the metrics by their types, as the parts ask for them.
+type partMetrics struct {
+	cell.Out
+
+	All    *metrics
+	NRI    *nri.Metrics
+	Moves  *executor.Metrics
+	Claims *allocation.Metrics
+	DRA    *dra.Metrics
+	IPAM   *ipam.Metrics
+	Health *devicehealth.Metrics
+	Drops  *prometheus.CounterVec
+}
+
+func (m *metrics) provide() partMetrics {
+	return partMetrics{
+		All: m, NRI: m.nri, Moves: m.moves, Claims: m.claims, DRA: m.dra, IPAM: m.ipam, Health: m.health, Drops: m.drops,
+	}
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package networkdriver
+package wiring
 
 import (
 	"context"
@@ -15,9 +15,6 @@ import (
 	"github.com/spf13/pflag"
 	"go4.org/netipx"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/claim/executor"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claim/nri"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/xdpguard"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -49,21 +46,25 @@ type Config struct {
 	AutoCreateCiliumNodeResource bool
 }
 
-var defaultConfig = Config{
-	ReportUnenforcedPolicies: true,
-	KubeletRootDir:           "/var/lib/kubelet",
-	NRISocketPath:            "/var/run/nri/nri.sock",
-	NRIPluginIndex:           nri.DefaultIndex,
-	CDISpecDir:               "/var/run/cdi",
-	JournalDir:               "/run/cilium/networkdriver",
+// DefaultConfig returns the defaults of the flags.
+func DefaultConfig() Config {
+	return Config{
+		ReportUnenforcedPolicies: true,
+		KubeletRootDir:           "/var/lib/kubelet",
+		NRISocketPath:            "/var/run/nri/nri.sock",
+		NRIPluginIndex:           "10",
+		CDISpecDir:               "/var/run/cdi",
+		JournalDir:               "/run/cilium/networkdriver",
 
-	RefusedRuntimeHandlers:       "runsc*,gvisor*,kata*",
-	RenewInterfaces:              renewAuto,
-	AutoCreateCiliumNodeResource: true,
+		RefusedRuntimeHandlers:       "runsc*,gvisor*,kata*",
+		RenewInterfaces:              renewAuto,
+		AutoCreateCiliumNodeResource: true,
+	}
 }
 
-// enabled is true for either spelling of the flag.
-func (c Config) enabled() bool { return c.EnableNetworkDriver || c.EnableCiliumNetworkDriver }
+
+// Enabled is true for either spelling of the flag.
+func (c Config) Enabled() bool { return c.EnableNetworkDriver || c.EnableCiliumNetworkDriver }
 
 // The values of --renew-interfaces.
 const (
@@ -72,8 +73,12 @@ const (
 	renewNever  = "never"
 )
 
-// rebindReason applies --renew-interfaces. With "auto", whenAuto decides.
-func (c Config) rebindReason(whenAuto executor.RebindReason) executor.RebindReason {
+// MayRebind is false if --renew-interfaces forbids every driver rebind.
+func (c Config) MayRebind() bool { return c.RenewInterfaces != renewNever }
+
+// RebindReason applies --renew-interfaces. With "auto", whenAuto decides.
+func (c Config) RebindReason(whenAuto func(context.Context, *tables.DRAAllocation) string,
+) func(context.Context, *tables.DRAAllocation) string {
 	return func(ctx context.Context, row *tables.DRAAllocation) string {
 		switch c.RenewInterfaces {
 		case renewAlways:
@@ -85,8 +90,8 @@ func (c Config) rebindReason(whenAuto executor.RebindReason) executor.RebindReas
 	}
 }
 
-// clusterPrefixes parses --cluster-cidrs. The result is nil if the flag is empty or invalid.
-func (c Config) clusterPrefixes() (entries []netip.Prefix, _ error) {
+// ClusterPrefixes parses --cluster-cidrs. The result is nil if the flag is empty or invalid.
+func (c Config) ClusterPrefixes() (entries []netip.Prefix, _ error) {
 	if c.ClusterCIDRs == "" {
 		return nil, nil
 	}
@@ -100,9 +105,9 @@ func (c Config) clusterPrefixes() (entries []netip.Prefix, _ error) {
 	return entries, nil
 }
 
-// clusterIPSet merges the entries of --cluster-cidrs. The result is nil if the flag is empty or invalid.
-func (c Config) clusterIPSet() (*netipx.IPSet, error) {
-	entries, err := c.clusterPrefixes()
+// ClusterIPSet merges the entries of --cluster-cidrs. The result is nil if the flag is empty or invalid.
+func (c Config) ClusterIPSet() (*netipx.IPSet, error) {
+	entries, err := c.ClusterPrefixes()
 	if entries == nil {
 		return nil, err
 	}
@@ -113,33 +118,21 @@ func (c Config) clusterIPSet() (*netipx.IPSet, error) {
 	return set.IPSet()
 }
 
-// hostSysfs is where the chart mounts parts of the node's sysfs.
-const hostSysfs = "/host/sys"
-
-// bpffsPaths returns where the agent may find the node's BPF file system. Cilium's container has it at the usual path.
-func (c Config) bpffsPaths() []string {
-	paths := []string{filepath.Join(c.SysfsPath, "fs/bpf")}
-	if c.SysfsPath == hostSysfs {
-		paths = append(paths, xdpguard.NodeBPFFS, "/sys/fs/bpf")
-	}
-	return paths
-}
+// HostSysfs is where the chart mounts parts of the node's sysfs.
+const HostSysfs = "/host/sys"
 
 // isInCiliumRunDir reports whether Cilium's cleanup deletes the directory.
 func isInCiliumRunDir(dir string) bool {
 	return strings.HasPrefix(strings.TrimPrefix(filepath.Clean(dir)+"/", "/var"), "/run/cilium/")
 }
 
-// complete fills in the defaults that depend on the host, and validates the flag values.
-func (c Config) complete() (Config, error) {
+// Complete fills in the defaults that depend on the host, and validates the flag values.
+func (c Config) Complete() (Config, error) {
 	if !slices.Contains([]string{renewAuto, renewAlways, renewNever}, c.RenewInterfaces) {
 		return c, fmt.Errorf("--renew-interfaces: %q must be %s, %s or %s", c.RenewInterfaces, renewAuto, renewAlways, renewNever)
 	}
-	if _, err := c.clusterIPSet(); err != nil {
+	if _, err := c.ClusterIPSet(); err != nil {
 		return c, err
-	}
-	if err := executor.Handlers(c.RefusedRuntimeHandlers).Validate(); err != nil {
-		return c, fmt.Errorf("--refused-runtime-handlers: %w", err)
 	}
 	if c.NodeName == "" {
 		c.NodeName = os.Getenv("K8S_NODE_NAME")
@@ -160,8 +153,8 @@ func (c Config) complete() (Config, error) {
 	}
 	if c.SysfsPath == "" {
 		c.SysfsPath = "/sys"
-		if _, err := os.Stat(hostSysfs + "/bus/pci"); err == nil {
-			c.SysfsPath = hostSysfs
+		if _, err := os.Stat(HostSysfs + "/bus/pci"); err == nil {
+			c.SysfsPath = HostSysfs
 		}
 	}
 	if c.NetSysctlPath == "" {

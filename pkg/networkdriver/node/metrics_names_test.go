@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package networkdriver
+package node
 
 import (
 	"fmt"
@@ -9,6 +9,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/wiring"
 )
 
 // descriptions is a registerer that keeps the text of all descriptions.
@@ -28,12 +30,12 @@ func (d *descriptions) Register(c prometheus.Collector) error {
 
 func TestMetricsNameTenantsOnlyOnRequest(t *testing.T) {
 	const naming = `variableLabels: \{[^}]*\b(namespace|pod|claim|network)\b`
-	registered := func(c Config) string {
+	registered := func(c wiring.Config) string {
 		d := &descriptions{}
 		_, err := registerMetrics(Params{Config: c, Metrics: d})
 		require.NoError(t, err)
 		return d.text
 	}
-	require.NotRegexp(t, naming, registered(defaultConfig))
-	require.Regexp(t, naming, registered(Config{NetworkDriverNamesInMetrics: true}))
+	require.NotRegexp(t, naming, registered(wiring.DefaultConfig()))
+	require.Regexp(t, naming, registered(wiring.Config{NetworkDriverNamesInMetrics: true}))
 }

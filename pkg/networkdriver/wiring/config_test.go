@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package networkdriver
+package wiring
 
 import (
 	"context"
@@ -15,11 +15,11 @@ import (
 func TestRenewInterfaces(t *testing.T) {
 	auto := func(context.Context, *tables.DRAAllocation) string { return "by its pod" }
 	for value, why := range map[string]string{"auto": "by its pod", "always": "--renew-interfaces is always", "never": ""} {
-		c, err := Config{RenewInterfaces: value}.complete()
+		c, err := Config{RenewInterfaces: value}.Complete()
 		require.NoError(t, err)
-		require.Equal(t, why, c.rebindReason(auto)(t.Context(), nil))
+		require.Equal(t, why, c.RebindReason(auto)(t.Context(), nil))
 	}
-	_, err := Config{RenewInterfaces: "false"}.complete()
+	_, err := Config{RenewInterfaces: "false"}.Complete()
 	require.EqualError(t, err, `--renew-interfaces: "false" must be auto, always or never`)
 }
 
@@ -27,10 +27,14 @@ func TestJournalBackupDefault(t *testing.T) {
 	for dir, want := range map[string]string{
 		"/run/cilium/networkdriver": "/run/cilium-network-driver", "/var/run/cilium/x/": "/run/cilium-network-driver", "/run/own": "",
 	} {
-		c, err := Config{JournalDir: dir, RenewInterfaces: renewAuto}.complete()
+		c, err := Config{JournalDir: dir, RenewInterfaces: renewAuto}.Complete()
 		require.NoError(t, err)
 		require.Equal(t, want, c.JournalBackupDir)
 	}
-	_, err := Config{JournalDir: "/run/own", JournalBackupDir: "/run/own/", RenewInterfaces: renewAuto}.complete()
+	_, err := Config{JournalDir: "/run/own", JournalBackupDir: "/run/own/", RenewInterfaces: renewAuto}.Complete()
 	require.ErrorContains(t, err, "name another directory")
+}
+
+func TestInterfacesAreReboundAutomaticallyByDefault(t *testing.T) {
+	require.Equal(t, "auto", DefaultConfig().RenewInterfaces)
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package networkdriver
+package node
 
 import (
 	"log/slog"
@@ -15,9 +15,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/nri"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/controller"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
+	"github.com/cilium/networkdriver/pkg/networkdriver/wiring"
 )
 
 // The liveness check fails while the scan for drift hangs in the kernel, because no device is repaired meanwhile.
@@ -35,9 +35,9 @@ func TestHangingDriftScanFailsLiveness(t *testing.T) {
 		}))
 		_, err := manager.Prepare(t.Context(), claimtest.NewClaim("c", claimtest.With("net", "a")))
 		require.NoError(t, err)
-		a := &agent{
+		a := &Agent{
 			Controller: controller.New(controller.Params{Supervisor: health.NewSupervisor(log), Phases: phase.NewTracker()}),
-			session:    &session{manager: manager, hooks: &nri.Hooks{}},
+			session:    &session{Jobs: &wiring.Jobs{}, Manager: manager, Hooks: &nri.Hooks{}},
 		}
 		a.Phases.Complete(phase.Alone, phase.Started)
 
@@ -57,13 +57,4 @@ func TestHangingDriftScanFailsLiveness(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		require.ErrorContains(t, a.alive(), "scan for device drift")
 	})
-}
-
-// A restart of the agent would not repair a device manager, and would interrupt the others.
-func TestFailingManagerKeepsTheAgentAlive(t *testing.T) {
-	require.False(t, restartHelps(discovery.JobName("any")))
-	require.True(t, restartHelps(restoreJob))
-	require.True(t, restartHelps("inventory"))
-	require.True(t, restartHelps("driver"))
-	require.False(t, restartHelps("kubelet"))
 }

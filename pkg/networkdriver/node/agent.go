@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-package networkdriver
+package node
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
@@ -28,16 +26,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/usage"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicecell"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device/subinterface"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device/subinterface/ciliumvlan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/controller"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/debug"
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodeconfig"
@@ -45,25 +42,25 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/node/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/clusterview"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/bandwidth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtraffic/tap"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/wiring"
 )
 
 // hangLimit is how long work on a pod's devices may take before the agent counts as hung. The work's own timeouts and
 // rollback can add up to over a minute. An overloaded node exceeds them by far, and a restart would add to its load.
 const hangLimit = 3 * time.Minute
 
-const bootIDPath = "/proc/sys/kernel/random/boot_id"
-
-// Params are what the driver takes from the application. Another Hive application provides these and adds [Cell].
+// Params are what the driver takes from the application. Another Hive application provides these and adds the driver's
+// cell.
 type Params struct {
 	cell.In
 
-	Config     Config
+	Config     wiring.Config
 	Logger     *slog.Logger
+	RootLogger cell.RootLogger
 	Jobs       job.Group
 	DB         *statedb.DB
 	Clientset  kubernetes.Interface
@@ -85,63 +82,53 @@ type Params struct {
 	Pools       statedb.RWTable[*tables.Pool]
 	Journal     statedb.RWTable[*journal.Entry]
 	Faults      statedb.RWTable[*tables.DeviceHealth]
-	Kinds       []DeviceKind `group:"network-driver-device-kinds"`
+	Kinds       devicecell.Kinds
 	NetManagers *netmanager.Host
-	Cilium      *ciliumvlan.Detector
+	Parts       Parts
 }
 
-// agent holds the components that do not depend on the driver's name. Those that the controller uses are its fields.
-type agent struct {
-	Params
+// Agent holds the components that do not depend on the driver's name. Those that the controller uses are its fields.
+type Agent struct {
 	*controller.Controller
-	// kinds are in the order in which their managers start.
-	kinds     []device.Kind
+	params    Params
 	bootID    string
 	hostNetNS os.FileInfo
 	networks  *ipam.Client
 	guids     ipam.GUIDBlocks
 	policyAPI dynamic.Interface
 	metrics   *metrics
-	// rules probes the kernel when it is first called.
-	rules func() firewall.Kernel
+	// firewall probes the kernel when it is first called.
+	firewall func() firewall.Kernel
 	// annotations are those of the NodeConfig.
 	annotations concurrency.Watchable[map[string]string]
-	// survey has the one socket for the kernel's events of all pods, which also serves the device managers.
-	survey drift.Survey
 	// session is set before the phase Started.
 	session *session
 }
 
-func register(p Params) error {
-	if !p.Config.enabled() {
-		return nil
+// NewAgent builds the agent and adds its jobs and probes to the application. It returns nil if the driver is disabled.
+func NewAgent(p Params) (*Agent, error) {
+	if !p.Config.Enabled() {
+		return nil, nil
 	}
-	if err := addAgent(p); err != nil {
-		return fmt.Errorf("network driver: %w", err)
+	a, err := build(p)
+	if err == nil {
+		err = a.register()
 	}
-	return nil
+	if err != nil {
+		return nil, fmt.Errorf("network driver: %w", err)
+	}
+	return a, nil
 }
 
-// addAgent builds the agent and adds its jobs and probes to the application.
-func addAgent(p Params) (err error) {
-	p.Config, err = p.Config.complete()
-	if err != nil {
-		return err
-	}
-	if p.PriorityClient.Interface == nil {
-		p.PriorityClient.Interface = p.Clientset
-	}
-	a, err := newAgent(p)
-	if err != nil {
-		return err
-	}
+func (a *Agent) register() error {
+	p := a.params
 	p.Health.AddReadiness("network-driver", a.Ready)
 	p.Health.AddLiveness("network-driver", a.alive)
 	p.Jobs.Add(a.jobs()...)
 	if p.LocalAPI != nil {
 		routes := debug.NewHandler(p.DB, a)
 		routes.ServeTaps(&tap.Taps{
-			DB: p.DB, Allocations: p.Allocations, Rules: a.rules, Limits: bandwidth.Counters{Logger: p.Logger},
+			DB: p.DB, Allocations: p.Allocations, Rules: a.firewall, Limits: bandwidth.Counters{Logger: p.Logger},
 		})
 		p.LocalAPI.Handler = routes
 	}
@@ -155,15 +142,21 @@ func addAgent(p Params) (err error) {
 	return nil
 }
 
-// newAgent returns an agent. Nothing runs until its jobs are started.
-func newAgent(p Params) (_ *agent, err error) {
-	a := &agent{Params: p}
-	a.rules = sync.OnceValue(a.probeRules)
-	a.kinds, err = inStartOrder(p.Kinds)
+// build returns an agent. Nothing runs until its jobs are started.
+func build(p Params) (_ *Agent, err error) {
+	p.Config, err = p.Config.Complete()
 	if err != nil {
 		return nil, err
 	}
-	a.bootID, err = readBootID()
+	if err := executor.Handlers(p.Config.RefusedRuntimeHandlers).Validate(); err != nil {
+		return nil, fmt.Errorf("--refused-runtime-handlers: %w", err)
+	}
+	if p.PriorityClient.Interface == nil {
+		p.PriorityClient.Interface = p.Clientset
+	}
+	a := &Agent{params: p}
+	a.firewall = sync.OnceValue(a.probeFirewall)
+	a.bootID, err = wiring.ReadBootID()
 	if err != nil {
 		return nil, err
 	}
@@ -203,7 +196,7 @@ func newAgent(p Params) (_ *agent, err error) {
 		State: usage.State{
 			NodeName: flags.NodeName, DB: p.DB, Devices: p.Devices, Allocations: p.Allocations, Reports: p.Reports,
 			Faults: p.Faults, Entries: p.Journal, Pools: &pools.Applied{},
-			DefaultParents: subinterface.DefaultDevices, IsOn: subinterface.IsOn,
+			DefaultParents: p.Kinds.DefaultParents, IsOn: p.Kinds.IsOn,
 		},
 		Logger: p.Logger, Clientset: p.Clientset, PriorityClient: p.PriorityClient.Interface,
 		KubeletRootDir: flags.KubeletRootDir, SysfsPath: flags.SysfsPath, NRISocketPath: flags.NRISocketPath,
@@ -220,27 +213,19 @@ func newAgent(p Params) (_ *agent, err error) {
 			JournalDir: flags.JournalDir, JournalBackupDir: flags.JournalBackupDir,
 		},
 		NetManagers: p.NetManagers, Supervisor: health.NewSupervisor(p.Logger), Phases: phases,
-		Lock: journal.NewNodeLock(a.newJournal(""), phases), NewJournal: a.newJournal, NewSession: a.newSession,
+		Lock: journal.NewNodeLock(a.newJournal(), phases), NewJournal: a.newJournal, NewSession: a.newSession,
 	})
 	return a, nil
 }
 
-func readBootID() (string, error) {
-	bootID, err := os.ReadFile(bootIDPath)
-	if err != nil {
-		return "", fmt.Errorf("read the kernel's boot id: %w", err)
-	}
-	return strings.TrimSpace(string(bootID)), nil
-}
-
 // observeAnnotations passes on what the operator has written on the NodeConfig, which may be nil.
-func (a *agent) observeAnnotations(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
+func (a *Agent) observeAnnotations(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 	if config != nil {
 		a.annotations.Set(config.Annotations)
 	}
 }
 
-func (a *agent) probeRules() firewall.Kernel {
+func (a *Agent) probeFirewall() firewall.Kernel {
 	kernel, err := firewall.Probe()
 	if err != nil {
 		a.Logger.Warn("The kernel can count dropped packets, but cannot show all of them", "error", err)
@@ -248,37 +233,22 @@ func (a *agent) probeRules() firewall.Kernel {
 	return kernel
 }
 
-// newJournal returns a journal in the node's directories.
-func (a *agent) newJournal(driverName string) *journal.Journal {
-	return journal.New(journal.Params{
-		Logger: a.Logger, DB: a.DB, Table: a.Journal, Dir: a.Config.JournalDir, BootID: a.bootID,
-		Backup: a.Config.JournalBackupDir, DriverName: driverName, NodeName: a.Config.NodeName,
-	})
-}
-
 // alive is the liveness check. It fails only for problems that a restart can fix: work that hangs in the kernel, and a
 // job that keeps failing for an internal reason.
-func (a *agent) alive() error {
+func (a *Agent) alive() error {
 	if s := a.startedSession(); s != nil {
-		if work := cmp.Or(s.hooks.Stuck(hangLimit), s.manager.Stuck(hangLimit)); work != "" {
+		if work := s.Hooks.Stuck(hangLimit); work != "" {
+			return errors.New(work)
+		}
+		if work := s.Manager.Stuck(hangLimit); work != "" {
 			return errors.New(work)
 		}
 	}
-	return a.Supervisor.Hopeless(restartHelps)
+	return a.Supervisor.Hopeless(a.restartHelps)
 }
 
-// startedSession returns the session, or nil if there is none yet. Any goroutine may call it.
-func (a *agent) startedSession() *session {
-	if !a.Phases.Has(phase.Started) {
-		return nil
-	}
-	return a.session
-}
-
-// sessionJournal returns the journal that has the driver's name, or nil if there is no session yet.
-func (a *agent) sessionJournal() *journal.Journal {
-	if s := a.startedSession(); s != nil {
-		return s.Journal
-	}
-	return nil
+// newJournal returns a journal that has no driver's name.
+func (a *Agent) newJournal() *journal.Journal {
+	p := a.params
+	return claim.JournalFor(p.Logger, p.Config, wiring.Driver{BootID: a.bootID}, p.DB, p.Journal)
 }
