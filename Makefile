@@ -70,6 +70,9 @@ UNIT := ./api/... ./cmd/... ./operator/... ./pkg/... \
 COMPAT_TOOLS := ./compat/... ./crdcompat
 # API are the packages of the main module with tests against a real API server. Such tests are named TestAPI...
 API = $(sort $(dir $(shell grep -rl --include='*_test.go' '^func TestAPI' ./api ./cmd ./operator ./pkg ./test)))
+# CONCURRENT are the product's packages that start goroutines or guard state against them.
+CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=testdata \
+	'^\s*go [a-z]|\.Go\W|\.AfterFunc\W|"sync(/atomic)?"|/pkg/concurrency"|controller-runtime/pkg/builder"' ./api ./cmd ./operator ./pkg)))
 # FUZZ are the fuzz targets, as package/target.
 FUZZ = $(shell grep -r --include='*_test.go' '^func Fuzz' pkg | sed -E 's,[^/]*:func (\w+).*,\1,')
 # As root, a test that would be skipped for lack of privileges or of a browser fails instead.
@@ -212,18 +215,17 @@ setup-browser: ## Like setup, and install the browser for the tests of the devic
 check: ## Run the quick checks: lint, generated files, compatibility, unit tests and a short simulation. Needs no root.
 	@test/steps.sh lint check-generate test-compat "test-unit IF_ROOT=" test-simulation-short
 
-# The lab is built in the time for which the unit tests wait. It starts after lint, which compiles the packages that both
-# need, and after check-generate, which rewrites source files.
+# The lab is built in the time for which the unit tests wait. It starts after test-compat, which compiles the packages
+# that both need.
 .PHONY: test
-test: ## Run the quick checks, the tests against an API server, and the main job on one emulated node. Needs root.
+test: ## Run the unit tests, a short simulation, the tests against an API server, and the main job on one emulated node. Needs root.
 	@test/preflight.sh $@
-	@test/steps.sh setup-browser lint check-generate "lab &" test-compat test-unit test-simulation-short \
-		wait test-integration test-main-job
+	@test/steps.sh setup-browser test-compat "lab &" test-unit test-simulation-short wait test-integration test-main-job
 
 .PHONY: test-all
-test-all: ## Test every feature once: make test, and then nodes that are namespaces, two emulated nodes, two servers, RDMA, and the real Cilium. Needs root.
+test-all: ## Test every feature once: the linters, make test, and then nodes that are namespaces, two emulated nodes, two servers, RDMA, and the real Cilium. Needs root.
 	@test/preflight.sh $@
-	@test/steps.sh test test-installer test-release test-cilium test-diagnosis "test-e2e AREA=namespaces" "test-e2e AREA=emulated" \
+	@test/steps.sh lint check-generate test test-installer test-release test-cilium test-diagnosis "test-e2e AREA=namespaces" "test-e2e AREA=emulated" \
 		"test-e2e AREA=servers" "test-e2e AREA=rdma" "test-e2e AREA=inside-cilium" \
 		"test-e2e AREA=cilium-vlans" "demo-cilium DEMO_FLAGS=--test"
 
@@ -308,8 +310,8 @@ test-unit: ## Run the unit, cell, manual and tool tests, and as root the privile
 
 # Without inlining, the compilation for the race detector takes a quarter less time.
 .PHONY: test-race
-test-race: ## Run the unit tests, or those of PACKAGES, with the race detector.
-	NETWORKDRIVER_REQUIRE=$(IF_ROOT) CGO_ENABLED=1 $(GOTEST) -race '-gcflags=all=-l -dwarf=false' -p 3 -timeout 20m $(or $(PACKAGES),$(UNIT))
+test-race: ## Run the unit tests of the packages that have concurrency, or of PACKAGES, with the race detector.
+	NETWORKDRIVER_REQUIRE=$(IF_ROOT) CGO_ENABLED=1 $(GOTEST) -race '-gcflags=all=-l -dwarf=false' -p 3 -timeout 20m $(or $(PACKAGES),$(CONCURRENT))
 
 # The emulator implements only a subset of netlink. The user namespace has no root user, so the privileged tests are
 # skipped; test-matrix runs them on an arm64 node.

@@ -16,6 +16,7 @@ need dnsmasq dnsmasq-base
 need ip iproute2
 need jq jq
 need nft nftables
+need tcpdump tcpdump
 [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
 # Chromium without windows, 64 MB. A whole one serves as well.
 if [ "${1:-}" = browser ] && ! command -v chromium >/dev/null; then need chromium-headless-shell chromium-headless-shell; fi

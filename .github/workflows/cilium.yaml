@@ -4,10 +4,8 @@
 name: Cilium module
 on:
   pull_request:
-    paths: [integration/cilium/**, go.mod]
   push:
     branches: [main]
-    paths: [integration/cilium/**, go.mod]
 permissions:
   contents: read
 jobs:

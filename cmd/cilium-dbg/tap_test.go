@@ -298,13 +298,14 @@ func TestCaptureAndObserve(t *testing.T) {
 	}
 	require.ErrorIs(t, err, io.EOF)
 	require.Regexp(t, `^\[DROPPED PolicyIngress, .* DROPPED ForeignSource, because that is not this pod's address]$`, fmt.Sprint(comments))
-	if _, err := exec.LookPath("tcpdump"); err == nil {
+	t.Run("tcpdump reads it", func(t *testing.T) {
+		testenv.Program(t, "tcpdump")
 		tcpdump := exec.CommandContext(t.Context(), "tcpdump", "-n", "-A", "-r", "-", "not port 5432")
 		tcpdump.Stdin = strings.NewReader(capture.stdout.String())
 		out, err := tcpdump.CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		require.Regexp(t, `(?s)10.1.0.6.4000 > 10.1.0.5.80: UDP.*secret.*10.1.0.99.9 > 255.255.255.255.9`, string(out))
-	}
+	})
 }
 
 func TestCaptureEnds(t *testing.T) {

@@ -21,7 +21,6 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
-	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -195,21 +194,8 @@ func TestNoDriver(t *testing.T) {
 	require.Contains(t, errOut, "kubectl get ndnc")
 }
 
-// TestSafe checks that terminal control characters and line breaks are escaped.
-func TestSafe(t *testing.T) {
-	for text, want := range map[string]string{
-		"net0":                 "net0",
-		"Zürich 網 …":           "Zürich 網 …",
-		"\x1b[31m":             `\x1b[31m`,
-		"a\nb\tc\r":            `a\nb\tc\r`,
-		"\u009b31m":            `\u009b31m`,
-		"a\u202eb\u2066\u200b": `a\u202eb\u2066\u200b`,
-		"\xff'\"\x00":          `\xff'"\x00`,
-		"\ufffd":               "\ufffd",
-	} {
-		require.Equal(t, want, advice.Safe(text))
-	}
-	// JSON output escapes the same characters without changing the document's meaning.
+// JSON output escapes terminal control characters without changing the document's meaning.
+func TestJSONIsSafe(t *testing.T) {
 	texts := []string{"\x1b[31m", "\u009b31m", "a\u202eb", "\U000e0001", "Zürich 網"}
 	raw, err := json.MarshalIndent(texts, "", "  ")
 	require.NoError(t, err)

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 func TestNoticesSurviveTheMessage(t *testing.T) {
@@ -31,9 +33,8 @@ func TestStoredNoticesStayReadable(t *testing.T) {
 }
 
 func TestTcpdumpAcceptsTheAdvice(t *testing.T) {
-	if err := exec.Command("tcpdump", "-d", "-i", "any", "ip").Run(); err != nil {
-		t.Skip("tcpdump cannot run here:", err)
-	}
+	testenv.Privileged(t) // tcpdump opens the interface to learn its link type.
+	testenv.Program(t, "tcpdump")
 	for _, w := range []Wait{{ForLease: true}, {}} {
 		_, args, _ := strings.Cut(w.Where(), "tcpdump ")
 		out, err := exec.Command("tcpdump", strings.Fields("-d "+args)...).CombinedOutput()

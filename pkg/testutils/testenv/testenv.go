@@ -57,6 +57,15 @@ func FromMake(tb testing.TB) {
 	}
 }
 
+// Program is for tests that run a program which make setup installs. That needs root, so the program is required
+// whenever privileges are.
+func Program(tb testing.TB, name string) {
+	tb.Helper()
+	if _, err := exec.LookPath(name); err != nil {
+		missing(tb, "privileged", name+" is not installed; run make setup")
+	}
+}
+
 // Chromium returns the path of a Chromium binary, for tests that render web pages.
 func Chromium(tb testing.TB) string {
 	tb.Helper()

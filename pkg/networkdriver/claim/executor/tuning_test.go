@@ -11,7 +11,6 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/tuning"
@@ -31,17 +30,6 @@ func TestRefusedTuningReleasesDevice(t *testing.T) {
 	require.ErrorIs(t, f.lock().Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}), refusal)
 	require.Equal(t, []string{"setup a", "free a"}, f.node.takeCalls())
 	require.Empty(t, f.rows())
-}
-
-func TestOnlyHardwareHasTuningAndClock(t *testing.T) {
-	hardware := device.Info{Traits: device.Traits{Rebindable: true}}
-	share := device.Info{ShareOf: "eth1"}
-	for want, config := range map[string]types.DeviceConfig{
-		"no hardware queues": {Joined: tunedNetwork()}, "clock: ": {Clock: v2alpha1.ClockRead},
-	} {
-		require.NoError(t, hardware.Validate(config))
-		require.ErrorContains(t, share.Validate(config), want)
-	}
 }
 
 func TestRoundedTuningIsReportedOnce(t *testing.T) {

@@ -67,11 +67,19 @@ func TestRestoreBeforeTheFirstPassIsAChange(t *testing.T) {
 }
 
 func TestStartingAgentReadsPendingClaimsLater(t *testing.T) {
-	c, client := startingController(t, kubetypes.NamespacedName{Namespace: "red", Name: "a"})
-	merged := &wishes.Merged{Spec: &v2alpha1.CiliumNetworkDriverNodeConfigSpec{}, Outcomes: make([]wishes.Outcome, 1)}
-	c.configure(t.Context(), &merger{merged: merged})
-	require.Empty(t, client.Actions(), "the restorer reads the claims at the start")
-	require.NotNil(t, c.passes.due)
+	synctest.Test(t, func(t *testing.T) {
+		c, client := startingController(t, kubetypes.NamespacedName{Namespace: "red", Name: "a"})
+		merged := &wishes.Merged{Spec: &v2alpha1.CiliumNetworkDriverNodeConfigSpec{}, Outcomes: make([]wishes.Outcome, 1)}
+		began := time.Now()
+		c.configure(t.Context(), &merger{merged: merged})
+		require.Empty(t, client.Actions(), "the restorer reads the claims at the start")
+
+		<-c.passes.due // as the main loop does
+		c.notePending(t.Context())
+		require.Equal(t, schedulerDelay, time.Since(began))
+		require.Len(t, client.Actions(), 1)
+		require.True(t, client.Actions()[0].Matches("get", "resourceclaims"))
+	})
 }
 
 // passesAfter returns the times of the passes after a change of the wishes, if the API server acknowledges the slices at

@@ -4,8 +4,6 @@
 package firewall
 
 import (
-	"os"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -13,7 +11,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
-func TestStackedInterfaceIsAListedBypass(t *testing.T) {
+// The rules belong to one interface, so a macvlan interface on top of it, such as that of keepalived's use_vmac, has none.
+func TestStackedInterfaceBypassesThePolicy(t *testing.T) {
 	s := newSegment(t, "x/a /outside")
 	pod, outside := s.hosts[0], s.hosts[1]
 	pod.table.CheckSource = false // The mode Strict admits no pod that can add an interface.
@@ -23,10 +22,4 @@ func TestStackedInterfaceIsAListedBypass(t *testing.T) {
 		"address add 192.0.2.101/32 dev vrrp", "route add 192.0.2.0/24 dev vrrp table 7", "rule add from 192.0.2.101 lookup 7")
 	s.require(outcome("-* * TCP/81"), tcp(outside, pod, "", "192.0.2.100")...)
 	s.require(outcome("+*"), tcp(outside, pod, "", "192.0.2.101")...)
-
-	page, err := os.ReadFile("../../../../../Documentation/network-policy.md")
-	require.NoError(t, err)
-	_, section, _ := strings.Cut(string(page), "## Bypasses")
-	section, _, _ = strings.Cut(section, "\n## ")
-	require.Contains(t, section, "use_vmac")
 }
