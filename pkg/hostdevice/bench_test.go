@@ -57,8 +57,12 @@ func BenchmarkParseConfig(b *testing.B) {
 	node, err := readNodeConfig("/nowhere/amd-host-device.json")
 	require.NoError(b, err)
 	for b.Loop() {
-		if _, err, invalid := parseConfig(conf, node); err != nil || invalid != nil {
-			b.Fatal(err, invalid)
+		c, err := parseConfig(conf, node)
+		if err != nil {
+			b.Fatal(err)
+		}
+		if c.invalid != nil {
+			b.Fatal(c.invalid)
 		}
 	}
 }

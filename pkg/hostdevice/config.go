@@ -80,18 +80,19 @@ type config struct {
 
 	// raw holds all fields as they were passed.
 	raw map[string]json.RawMessage
+	// invalid lists the invalid fields, which keep their defaults. It is nil if all fields are valid.
+	invalid error
 }
 
-// parseConfig parses the network configuration. The first error result means that the input is not a JSON object. The
-// second error lists invalid fields, which keep their defaults, so that an attachment can be released even if its
-// configuration has become invalid.
-func parseConfig(stdin []byte, node *nodeConfig) (*config, error, error) {
+// parseConfig parses the network configuration. It fails only if the input is not a JSON object. It reports invalid
+// fields in [config.invalid], so that an attachment can be released even if its configuration has become invalid.
+func parseConfig(stdin []byte, node *nodeConfig) (*config, error) {
 	c := &config{}
 	if err := json.Unmarshal(stdin, &c.raw); err != nil {
-		return nil, errorf(types.ErrDecodingFailure, "read the network configuration: %w", err), nil
+		return nil, errorf(types.ErrDecodingFailure, "read the network configuration: %w", err)
 	}
 	if c.raw == nil {
-		return nil, errorf(types.ErrDecodingFailure, "the network configuration is null"), nil
+		return nil, errorf(types.ErrDecodingFailure, "the network configuration is null")
 	}
 	f := fields{raw: c.raw}
 	c.cniVersion = f.string("cniVersion")
@@ -109,13 +110,14 @@ func parseConfig(stdin []byte, node *nodeConfig) (*config, error, error) {
 		c.prevResult = raw
 	}
 	if raw, ok := c.raw[fieldAttachments]; ok {
+		// Unlike in other fields, null counts as present here: Go encodes an empty list as null if it is nil.
 		c.hasAttachments = f.decode(fieldAttachments, &c.validAttachments,
 			"a list of objects with containerID and ifname") || isNull(raw)
 	}
 	if len(f.errs) > 0 {
-		return c, nil, errorf(types.ErrInvalidNetworkConfig, "network %q: %w", c.name, errors.Join(f.errs...))
+		c.invalid = errorf(types.ErrInvalidNetworkConfig, "network %q: %w", c.name, errors.Join(f.errs...))
 	}
-	return c, nil, nil
+	return c, nil
 }
 
 // parseOwn parses the plugin's own fields.

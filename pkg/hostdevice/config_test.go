@@ -24,9 +24,9 @@ func nodeDefaults(t *testing.T) *nodeConfig {
 
 func parse(t *testing.T, text string) *config {
 	t.Helper()
-	c, err, invalid := parseConfig([]byte(text), nodeDefaults(t))
+	c, err := parseConfig([]byte(text), nodeDefaults(t))
 	require.NoError(t, err)
-	require.NoError(t, invalid)
+	require.NoError(t, c.invalid)
 	return c
 }
 
@@ -83,10 +83,10 @@ func TestParseConfigRefuses(t *testing.T) {
 		`{"logFile": "/var/log/amd-host-device/x.log"}`:  "logFile",
 		`{"cni.dev/valid-attachments": {}}`:              "cni.dev/valid-attachments",
 	} {
-		c, err, invalid := parseConfig([]byte(text), nodeDefaults(t))
+		c, err := parseConfig([]byte(text), nodeDefaults(t))
 		require.NoError(t, err, text)
-		require.ErrorContains(t, invalid, want, text)
-		require.Equal(t, int(types.ErrInvalidNetworkConfig), int(asCNI(invalid).(*types.Error).Code))
+		require.ErrorContains(t, c.invalid, want, text)
+		require.Equal(t, int(types.ErrInvalidNetworkConfig), int(asCNI(c.invalid).(*types.Error).Code))
 		require.NotNil(t, c)
 		require.Nil(t, c.routes, "an invalid field keeps its default")
 		require.Empty(t, c.logFile)
@@ -94,14 +94,15 @@ func TestParseConfigRefuses(t *testing.T) {
 		require.Empty(t, c.deviceID)
 	}
 	for _, text := range []string{``, `null`, `[]`, `"x"`, `{`, `{"a": 1} {}`} {
-		_, err, _ := parseConfig([]byte(text), nodeDefaults(t))
+		_, err := parseConfig([]byte(text), nodeDefaults(t))
 		require.Error(t, err, text)
 		require.Equal(t, int(types.ErrDecodingFailure), int(asCNI(err).(*types.Error).Code), text)
 	}
 	// One error reports all invalid fields.
-	_, _, invalid := parseConfig([]byte(`{"name": "n", "routeDstPrefixLen": -1, "device": 1, "logLevel": "x"}`), nodeDefaults(t))
+	c, err := parseConfig([]byte(`{"name": "n", "routeDstPrefixLen": -1, "device": 1, "logLevel": "x"}`), nodeDefaults(t))
+	require.NoError(t, err)
 	for _, part := range []string{`network "n"`, "routeDstPrefixLen", "device", "logLevel"} {
-		require.ErrorContains(t, invalid, part)
+		require.ErrorContains(t, c.invalid, part)
 	}
 }
 
@@ -123,7 +124,7 @@ func configSeeds() [][]byte {
 // requireConfigSound checks the properties that hold for any input from a runtime.
 func requireConfigSound(t *testing.T, data []byte) {
 	t.Helper()
-	c, err, invalid := parseConfig(data, nodeDefaults(t))
+	c, err := parseConfig(data, nodeDefaults(t))
 	if err != nil {
 		return
 	}
@@ -144,7 +145,7 @@ func requireConfigSound(t *testing.T, data []byte) {
 	for _, own := range []string{fieldOffset, fieldPrefixLen, fieldStateDir, fieldLogFile} {
 		require.NotContains(t, sub, own)
 	}
-	if invalid == nil && c.prevResult != nil {
+	if c.invalid == nil && c.prevResult != nil {
 		call := &call{conf: c}
 		_, _ = call.previousResult()
 	}

@@ -127,12 +127,12 @@ func (p *Plugin) newCall(verb string, strict bool, args *skel.CmdArgs) (c *call,
 	if err != nil {
 		return nil, nil, errorf(code, "%w", err)
 	}
-	conf, err, invalid := parseConfig(args.StdinData, node)
+	conf, err := parseConfig(args.StdinData, node)
 	if err != nil {
 		return nil, nil, err
 	}
-	if strict && invalid != nil {
-		return nil, nil, invalid
+	if strict && conf.invalid != nil {
+		return nil, nil, conf.invalid
 	}
 	done = func() {}
 	out := p.Stderr
@@ -146,8 +146,8 @@ func (p *Plugin) newCall(verb string, strict bool, args *skel.CmdArgs) (c *call,
 	if args.ContainerID != "" {
 		log = log.With("containerID", args.ContainerID, "interface", args.IfName)
 	}
-	if invalid != nil {
-		log.Warn("Ignoring invalid parts of the configuration", "error", invalid)
+	if conf.invalid != nil {
+		log.Warn("Ignoring invalid parts of the configuration", "error", conf.invalid)
 	}
 	c = &call{args: args, conf: conf, node: node, sysfs: p.Sysfs, log: log, owners: p.Owners}
 	c.boot, err = bootID()

@@ -112,9 +112,9 @@ const (
 
 // column is a column of the device table.
 type column struct {
-	name string
-	in   layout
-	cell func(*inventory.ListedDevice) string
+	name   string
+	layout layout
+	cell   func(*inventory.ListedDevice) string
 }
 
 // ofUse returns a cell function that yields "" for an unused device.
@@ -212,7 +212,7 @@ func (p *printing) diagnosis(streams genericiooptions.IOStreams, s *diagnosis.Di
 func (p *printing) table(w io.Writer, devices []inventory.ListedDevice) error {
 	var shown []column
 	for _, c := range columns {
-		if c.in == both || (c.in == wide) == (p.output == "wide") {
+		if c.layout == both || (c.layout == wide) == (p.output == "wide") {
 			shown = append(shown, c)
 		}
 	}

@@ -17,8 +17,14 @@ import (
 func (t *diagnoser) findNextSteps() {
 	var lines []string
 	for _, d := range t.devices {
-		switch kind := devicekind.Of(d.Manager); {
-		case d.Use == nil || !advice.IsName(d.Use.Network) || kind.Name == devicekind.Dummy:
+		kind := devicekind.Of(d.Manager)
+		// The advice puts the network's name into a shell command.
+		hasPlainNetworkName := d.Use != nil && advice.IsName(d.Use.Network)
+		hasWiring := kind.Name != devicekind.Dummy
+		if !hasPlainNetworkName || !hasWiring {
+			continue
+		}
+		switch {
 		case len(t.Missing) == 0:
 			lines = append(lines, "If the pod has no traffic, "+t.testWiring(d.Use.Network, t.pod.Namespace))
 		case t.awaited != "" && !isReady(d):

@@ -98,9 +98,10 @@ func (d Device) deviceRefusal(r record, spec *networkSpec, known Cluster) List {
 // parameters returns what the allocation has for the request from one source.
 func (d Device) parameters(source resourceapi.AllocationConfigSource, request string) (found [][]byte) {
 	for _, c := range d.Claim.Status.Allocation.Devices.Config {
-		if c.Source == source && c.Opaque != nil && c.Opaque.Driver == d.Driver && (len(c.Requests) == 0 ||
-			slices.Contains(c.Requests, request) ||
-			slices.Contains(c.Requests, resourceclaim.BaseRequestRef(request))) {
+		isForDriver := c.Opaque != nil && c.Opaque.Driver == d.Driver
+		isForRequest := len(c.Requests) == 0 || slices.Contains(c.Requests, request) ||
+			slices.Contains(c.Requests, resourceclaim.BaseRequestRef(request))
+		if c.Source == source && isForDriver && isForRequest {
 			found = append(found, c.Opaque.Parameters.Raw)
 		}
 	}

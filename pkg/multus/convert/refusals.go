@@ -59,12 +59,16 @@ func (a *attachment) settingsRefusal() shortage {
 	return shortage{}
 }
 
-// unusableParents have the usual names of the interfaces that the agent refuses as macvlan or ipvlan parents.
-var unusableParents = []struct {
+// unusableParent is a kind of interface that the agent refuses as a macvlan or ipvlan parent, with its usual names.
+type unusableParent struct {
 	name *regexp.Regexp
 	what string
-}{
-	{regexp.MustCompile(`^en[ops].*[0-9]v[0-9]+$`), "a VF; use its PF, or the type sriov"},
+}
+
+var vfParent = unusableParent{regexp.MustCompile(`^en[ops].*[0-9]v[0-9]+$`), "a VF; use its PF, or the type sriov"}
+
+var unusableParents = []unusableParent{
+	vfParent,
 	{regexp.MustCompile(`^(macvlan|macvtap|ipvlan|ipvtap)`), "a macvlan or ipvlan interface; use the NIC below it"},
 	{regexp.MustCompile(`^(lo$|(wg|tun|tailscale|ppp)([-_0-9]|$)|ib[0-9ops])`), "no Ethernet interface; use a NIC"},
 }
@@ -122,8 +126,8 @@ func (c *converter) whyNoParent(a *attachment, link nodeLink) string {
 		return "is of the type " + link.kind + ", which cannot be a parent; name a NIC"
 	case link.controller != "" && link.kind != "ovs-interface":
 		return "is a port of " + link.controller + "; name that interface"
-	case link.kind == "ethernet" && unusableParents[0].name.MatchString(a.parent()):
-		return "is " + unusableParents[0].what
+	case link.kind == "ethernet" && vfParent.name.MatchString(a.parent()):
+		return "is " + vfParent.what
 	case manager == devicekind.IPvlan && c.links.isNodesOwn(link) && !a.suitsNodeNIC():
 		return "has the node's address or default route, so the agent refuses ipvlan with these settings; " + a.nodeNICFix()
 	}

@@ -203,14 +203,17 @@ func (p *plan) warnOfNeighbors(networks []network, segments *l2segment.Table) {
 	listsPool := func(n network) bool { return slices.Contains(n.Spec.AllowedPools(), own[0]) }
 	// Until an agent has reported the NIC of the default route, it can be that of any other pool.
 	isAnyNIC := p.port.NIC == v2alpha1.DefaultParent && !slices.ContainsFunc(networks, listsPool)
+	mayShareSegment := func(n network) bool {
+		return n.Spec.Vlan == p.Spec.Vlan &&
+			(isAnyNIC || listsPool(n) || segments.Between(n.Spec.AllowedPools(), own) != "")
+	}
 	for _, n := range networks {
-		switch pools := n.Spec.AllowedPools(); {
-		case len(pools) == 0:
+		allowsChosenMAC := n.Spec.AllowChosenMAC || p.Spec.AllowChosenMAC
+		switch {
+		case len(n.Spec.AllowedPools()) == 0:
 			p.warnf("The network %s lists no pools, so its pods can use %s too. To prevent that, set its spec.pools.",
 				n.Name, p.label())
-		case (n.Spec.AllowChosenMAC || p.Spec.AllowChosenMAC) && n.Spec.Vlan == p.Spec.Vlan &&
-			(isAnyNIC || slices.Contains(pools, own[0]) || segments.Between(pools, own) != "") &&
-			!n.Spec.HasNamespacesOf(&p.Spec):
+		case allowsChosenMAC && mayShareSegment(n) && !n.Spec.HasNamespacesOf(&p.Spec):
 			p.warnf("The network %s has other namespaces and can be on the same L2 segment, where a pod that chooses "+
 				"its MAC address can take their frames. To prevent that, set --allow-mac=false on both networks.", n.Name)
 		}

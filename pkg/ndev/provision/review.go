@@ -75,7 +75,8 @@ func (c *Cluster) dryRun(ctx context.Context, file *unstructured.Unstructured) (
 	}
 	applied, err := c.applyDry(ctx, current, file)
 	if isRefusal(err) {
-		// Only a field that this program knows can be missing from an older CRD.
+		// Prefer to name the misspelled fields. If this program knows every field, only the API server can give the
+		// cause, which may be an older CRD.
 		r.Refusals = mistypedFields("", file.Object, reflect.TypeFor[network]())
 		if r.Refusals == nil {
 			r.Refusals = []string{"the API server refuses the network: " + err.Error()}
@@ -98,7 +99,7 @@ func isRefusal(err error) bool {
 
 func (c *Cluster) checkTogether(ctx context.Context, changed []*Review) error {
 	s := c.newState(ctx)
-	present, err := s.networks()
+	networksBefore, err := s.networks()
 	if err != nil {
 		return err
 	}
@@ -110,25 +111,29 @@ func (c *Cluster) checkTogether(ctx context.Context, changed []*Review) error {
 	if err != nil {
 		return err
 	}
-	next := slices.Clone(present)
+	networksAfter := slices.Clone(networksBefore)
 	for _, r := range changed {
-		next = append(slices.DeleteFunc(next, func(n network) bool { return n.Name == r.Name }), *r.After)
+		networksAfter = slices.DeleteFunc(networksAfter, func(n network) bool { return n.Name == r.Name })
+		networksAfter = append(networksAfter, *r.After)
 	}
-	was := segmentsOf(configs).Between
-	is := segmentsOf(configs, plans...).Between
+	segmentsBefore := segmentsOf(configs).Between
+	segmentsAfter := segmentsOf(configs, plans...).Between
 	for _, r := range changed {
 		if err := r.After.Validate(); err != nil {
 			r.Refusals = append(r.Refusals, "the network is invalid: "+err.Error())
 		}
 		// A change that leaves an existing conflict as it is does not cause it.
-		conflict := conflictOf(r.After, next, is)
-		if conflict != "" &&
-			(r.Before == nil || addsAddresses(r.Before, r.After) || conflictOf(r.Before, present, was) == "") {
-			r.Refusals = append(r.Refusals, conflict)
+		if conflict := conflictOf(r.After, networksAfter, segmentsAfter); conflict != "" {
+			hadConflict := r.Before != nil && conflictOf(r.Before, networksBefore, segmentsBefore) != ""
+			if !hadConflict || addsAddresses(r.Before, r.After) {
+				r.Refusals = append(r.Refusals, conflict)
+			}
 		}
-		shared := sharedVLANOf(r.After, next, is)
-		if shared != "" && (r.Before == nil || sharedVLANOf(r.Before, present, was) == "") {
-			r.Refusals = append(r.Refusals, shared)
+		if shared := sharedVLANOf(r.After, networksAfter, segmentsAfter); shared != "" {
+			wasShared := r.Before != nil && sharedVLANOf(r.Before, networksBefore, segmentsBefore) != ""
+			if !wasShared {
+				r.Refusals = append(r.Refusals, shared)
+			}
 		}
 		if err := s.checkOverlap(r.Before, r.After); err != nil {
 			r.Refusals = append(r.Refusals, err.Error())
@@ -170,15 +175,15 @@ func (c *Cluster) reviewStaticRanges(ctx context.Context, r *Review) error {
 		}
 		return ipspec.ValidSet(ranges)
 	}
-	left := ipspec.Without(staticOf(r.Before), staticOf(r.After))
+	noLongerStatic := ipspec.Without(staticOf(r.Before), staticOf(r.After))
 	managed := r.After.Spec.ManagedAddresses()
-	if !left.Overlaps(managed) {
+	if !noLongerStatic.Overlaps(managed) {
 		return nil
 	}
 	return c.read.AddressesOf(ctx, r.Name, func(held *v2alpha1.CiliumNetworkDriverAddress) {
 		a := held.Spec
 		addr, _ := netip.ParseAddr(a.Address)
-		if a.State != v2alpha1.AddressReleased && left.Contains(addr) && managed.Contains(addr) {
+		if a.State != v2alpha1.AddressReleased && noLongerStatic.Contains(addr) && managed.Contains(addr) {
 			r.Unreserved = append(r.Unreserved, fmt.Sprintf("%s (pod %s/%s)", addr, a.Namespace, a.Pod.Name))
 		}
 	})

@@ -99,6 +99,7 @@ func newStartup(s shared, restorer *allocation.Restorer, records *journal.Journa
 		return pods, err
 	}
 	return &allocation.Startup{
-		Restorer: restorer, Journal: records, Mover: mover, Pods: listPods, FromLast: s.Driver.FromLast, Phases: s.Phases,
+		Restorer: restorer, Journal: records, Mover: mover, Pods: listPods, Phases: s.Phases,
+		FromSavedConfig: s.Driver.FromSavedConfig,
 	}
 }

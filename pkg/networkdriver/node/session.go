@@ -86,8 +86,10 @@ type given struct {
 }
 
 // newSession builds the parts without starting them. They publish no devices before the controller configures them.
-func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fromLast bool) *controller.Session {
-	driver := wiring.Driver{Spec: *spec, FromLast: fromLast, BootID: a.bootID}
+func (a *Agent) newSession(
+	spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fromSavedConfig bool,
+) *controller.Session {
+	driver := wiring.Driver{Spec: *spec, FromSavedConfig: fromSavedConfig, BootID: a.bootID}
 	options := hive.DefaultOptions()
 	options.LogThreshold = time.Second
 	parts := hive.NewWithOptions(options, cell.Module("network-driver", "The parts that need the name of the driver",
@@ -99,6 +101,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fro
 		cell.Group(a.params.Parts...),
 		cell.Invoke(func(s session) { a.session = &s }),
 	))
+	// Populate runs the Invoke above, which sets a.session.
 	if err := parts.Populate((*slog.Logger)(a.params.RootLogger).With("driver", driver.Name())); err != nil {
 		panic(fmt.Sprintf("build the agent's parts: %v", err)) // Only a mistake in the program causes this.
 	}

@@ -90,7 +90,7 @@ func (p *provisioner) vfsWithoutGUID(pfAddr string, unbound bool) (vfs []*virtFn
 		if !p.sysfs.lacksNodeGUID(addr) && (!unbound || p.sysfs.has(addr, "driver")) {
 			continue
 		}
-		vf, err := p.sysfs.virtFnLikely(addr, ids[addr], map[string]*physFn{pfAddr: pf})
+		vf, err := p.sysfs.virtFnWithIDHint(addr, ids[addr], map[string]*physFn{pfAddr: pf})
 		if err != nil {
 			return nil, fmt.Errorf("read VF %d: %w", ids[addr], err)
 		}

@@ -64,7 +64,7 @@ func (m *Manager) restoreVLAN(ctx context.Context, d *VFDevice, cfg types.Device
 	if err := before(); err != nil {
 		return false, err
 	}
-	return true, m.change(ctx, vf, pfSettings[0], now, d.Original.VF)
+	return true, m.change(ctx, vf, vlanSetting, now, d.Original.VF)
 }
 
 // isIdle reports whether a VF waits on the host as [LeaveVLAN] has left it.

@@ -207,7 +207,7 @@ func (m *Manager) changeWithoutTable(ctx context.Context, vf *virtFn, want VFSet
 	case vf.pf.infiniBand:
 		return nil
 	}
-	err := m.change(ctx, vf, pfSettings[0], VFSettings{}, want)
+	err := m.change(ctx, vf, vlanSetting, VFSettings{}, want)
 	if want.VLAN == 0 && errors.Is(err, unix.EOPNOTSUPP) {
 		return nil // a driver that does not support VF VLANs has none to clear
 	}

@@ -38,18 +38,20 @@ const retryInterval = 30 * time.Second
 // application identifies one application of an entry to a PF. Each configuration has its own provisioner. A new ifindex
 // at the same address means that the PF's driver has restarted and lost its VFs.
 type application struct {
-	by    *provisioner
-	index int
+	provisioner *provisioner
+	index       int
 }
 
 // attempt is a change that must not be repeated at every scan, together with the finding to report in the meantime.
 type attempt struct {
-	of application
-	at time.Time
+	application application
+	at          time.Time
 	finding
 }
 
-func (a attempt) isRecent(of application) bool { return a.of == of && time.Since(a.at) < retryInterval }
+func (a attempt) isRecent(of application) bool {
+	return a.application == of && time.Since(a.at) < retryInterval
+}
 
 // provisioner configures PFs. Unless an entry allows a resize, it never changes a nonzero number of VFs, and it respects
 // an administrator who changes the number later: vfCount is applied again only after the PF's driver restarts, the

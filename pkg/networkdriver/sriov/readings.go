@@ -77,7 +77,7 @@ func (m *Manager) readAgain(all *readings, addrs []string) bool {
 		if last == nil || last.err != nil {
 			return false
 		}
-		vf, err := m.sysfs.virtFnLikely(addr, last.id, pfs)
+		vf, err := m.sysfs.virtFnWithIDHint(addr, last.id, pfs)
 		if err != nil {
 			return false
 		}

@@ -44,6 +44,6 @@ type vfHistory struct {
 func (h *vfHistory) observe(present application, isDue bool) {
 	present.index = cmp.Or(present.index, h.last.index)
 	reloaded := h.last.index != 0 && present.index != h.last.index
-	h.isRepair = (h.isRepair && present.by == h.last.by) || isDue || reloaded
+	h.isRepair = (h.isRepair && present.provisioner == h.last.provisioner) || isDue || reloaded
 	h.last = present
 }

@@ -14,7 +14,7 @@ import (
 // [result].
 func (p *provisioner) resize(ctx context.Context, pf *pfState, t target, have int) (_ finding, withdraw bool) {
 	present := application{p, t.index}
-	if pf.resized.of == present { // try only once: each attempt takes all VFs out of service
+	if pf.resized.application == present { // try only once: each attempt takes all VFs out of service
 		return pf.resized.finding, false
 	}
 	if refusal := p.protect(ctx, t, "resize"); refusal != (finding{}) {
@@ -25,7 +25,7 @@ func (p *provisioner) resize(ctx context.Context, pf *pfState, t target, have in
 		return wait, withdraw
 	}
 	if err := p.recreate(ctx, pf, t, have); err != nil {
-		pf.resized = attempt{of: present, finding: t.failed("resize", "%s failed: %v; "+
+		pf.resized = attempt{application: present, finding: t.failed("resize", "%s failed: %v; "+
 			"the agent tries again when it restarts or the manager's configuration changes", change, err)}
 		return pf.resized.finding, false
 	}

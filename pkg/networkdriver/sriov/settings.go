@@ -38,24 +38,27 @@ var macSetting = pfSetting{
 	set:      func(k kernel, pf, vf int, _, want VFSettings) error { return k.SetVFMAC(pf, vf, want.MAC) },
 }
 
+// vlanSetting is the VF's VLAN, with its priority and protocol.
+var vlanSetting = pfSetting{
+	describe: func(s VFSettings) string {
+		text := fmt.Sprintf("VLAN %d", s.VLAN)
+		if s.QoS != 0 {
+			text += fmt.Sprintf(" with priority %d", s.QoS)
+		}
+		if s.VLANProto != 0 {
+			text += " of 802.1ad"
+		}
+		return text
+	},
+	same: func(now, want VFSettings) bool { return now.sameVLAN(want) },
+	set:  func(k kernel, pf, vf int, _, want VFSettings) error { return k.SetVFVLAN(pf, vf, want) },
+
+	isVLAN: true,
+}
+
 // pfSettings lists all settings. The VLAN is first, so that no other setting can let a frame leave the VLAN.
 var pfSettings = []pfSetting{
-	{
-		describe: func(s VFSettings) string {
-			text := fmt.Sprintf("VLAN %d", s.VLAN)
-			if s.QoS != 0 {
-				text += fmt.Sprintf(" with priority %d", s.QoS)
-			}
-			if s.VLANProto != 0 {
-				text += " of 802.1ad"
-			}
-			return text
-		},
-		same: func(now, want VFSettings) bool { return now.sameVLAN(want) },
-		set:  func(k kernel, pf, vf int, _, want VFSettings) error { return k.SetVFVLAN(pf, vf, want) },
-
-		isVLAN: true,
-	},
+	vlanSetting,
 	{
 		describe: func(s VFSettings) string { return "trust " + onOff(s.Rights.Trust) },
 		same:     func(now, want VFSettings) bool { return asWanted(now.Rights.Trust, want.Rights.Trust) },

@@ -69,15 +69,16 @@ func (s sysfs) path(addr string, elem ...string) string {
 
 // virtFn reads a virtual function. It caches physical functions in pfs, so that a scan reads each PF once.
 func (s sysfs) virtFn(addr string, pfs map[string]*physFn) (*virtFn, error) {
-	return s.virtFnLikely(addr, 0, pfs)
+	return s.virtFnWithIDHint(addr, 0, pfs)
 }
 
 // virtFnOf reads the current state of a device's virtual function.
 func (s sysfs) virtFnOf(d *VFDevice) (*virtFn, error) {
-	return s.virtFnLikely(d.Addr, d.VFID, map[string]*physFn{})
+	return s.virtFnWithIDHint(d.Addr, d.VFID, map[string]*physFn{})
 }
 
-func (s sysfs) virtFnLikely(addr string, likelyID int, pfs map[string]*physFn) (*virtFn, error) {
+// virtFnWithIDHint is like [sysfs.virtFn], but is faster if likelyID is the VF's index.
+func (s sysfs) virtFnWithIDHint(addr string, likelyID int, pfs map[string]*physFn) (*virtFn, error) {
 	v, err := s.readVirtFn(addr, likelyID, pfs)
 	if err != nil {
 		// The error may only mean that the device was removed while it was read.
@@ -95,6 +96,7 @@ func (s sysfs) checkSysfsMounted(addr string) error {
 	if _, err := os.Stat(s.path("")); err != nil {
 		return fmt.Errorf("look for the PCI device: %w", err)
 	}
+	// If Lstat finds the device's link and Stat does not, the link dangles: the devices directory is not mounted.
 	if _, err := os.Lstat(s.path(addr)); err == nil {
 		if _, err := os.Stat(s.path(addr)); err != nil {
 			return fmt.Errorf("read the PCI device: %w", err)
@@ -198,8 +200,10 @@ func (s sysfs) vfAddresses(pf string, count int) (addresses []string) {
 		return nil
 	}
 	for id := range count {
-		route := bus<<8 + slot<<3 + function + offset + id*stride
-		addresses = append(addresses, fmt.Sprintf("%04x:%02x:%02x.%x", domain, route>>8, route>>3&31, route&7))
+		// A PCI routing ID has 8 bits for the bus, 5 for the slot and 3 for the function.
+		routingID := bus<<8 + slot<<3 + function + offset + id*stride
+		addresses = append(addresses,
+			fmt.Sprintf("%04x:%02x:%02x.%x", domain, routingID>>8, routingID>>3&31, routingID&7))
 	}
 	return addresses
 }
@@ -268,11 +272,11 @@ func (s sysfs) netdevNames(addr string) (own []string, representors map[int]stri
 // every time.
 func (s sysfs) readFirstPort(addr string, names []string) (*netdev, error) {
 	first := names[0]
+	if len(names) == 1 {
+		return s.readNetdev(addr, first)
+	}
 	lowest := -1
 	for _, name := range names {
-		if len(names) == 1 {
-			break
-		}
 		port, err := nicsysfs.Number(s.path(addr, "net", name, "dev_port"))
 		switch {
 		case err != nil:

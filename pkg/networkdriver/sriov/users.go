@@ -88,7 +88,7 @@ func (p *provisioner) usersOf(ctx context.Context, addr string) (users []string,
 	rdmaUsers := sync.OnceValues(p.kernel.RDMAUsers)
 	pfs := map[string]*physFn{}
 	for _, vfAddr := range slices.Sorted(maps.Keys(ids)) {
-		vf, err := p.sysfs.virtFnLikely(vfAddr, ids[vfAddr], pfs)
+		vf, err := p.sysfs.virtFnWithIDHint(vfAddr, ids[vfAddr], pfs)
 		if err != nil {
 			return nil, fmt.Errorf("read VF %d: %w", ids[vfAddr], err)
 		}

@@ -62,7 +62,6 @@ func DefaultConfig() Config {
 	}
 }
 
-
 // Enabled is true for either spelling of the flag.
 func (c Config) Enabled() bool { return c.EnableNetworkDriver || c.EnableCiliumNetworkDriver }
 
@@ -76,9 +75,11 @@ const (
 // MayRebind is false if --renew-interfaces forbids every driver rebind.
 func (c Config) MayRebind() bool { return c.RenewInterfaces != renewNever }
 
+// WhyRebind returns why the row's device needs a driver rebind after its pod, or "" if it needs none.
+type WhyRebind = func(context.Context, *tables.DRAAllocation) string
+
 // RebindReason applies --renew-interfaces. With "auto", whenAuto decides.
-func (c Config) RebindReason(whenAuto func(context.Context, *tables.DRAAllocation) string,
-) func(context.Context, *tables.DRAAllocation) string {
+func (c Config) RebindReason(whenAuto WhyRebind) WhyRebind {
 	return func(ctx context.Context, row *tables.DRAAllocation) string {
 		switch c.RenewInterfaces {
 		case renewAlways:
@@ -123,7 +124,8 @@ const HostSysfs = "/host/sys"
 
 // isInCiliumRunDir reports whether Cilium's cleanup deletes the directory.
 func isInCiliumRunDir(dir string) bool {
-	return strings.HasPrefix(strings.TrimPrefix(filepath.Clean(dir)+"/", "/var"), "/run/cilium/")
+	dir = strings.TrimPrefix(filepath.Clean(dir), "/var") // /var/run is a link to /run.
+	return dir == "/run/cilium" || strings.HasPrefix(dir, "/run/cilium/")
 }
 
 // Complete fills in the defaults that depend on the host, and validates the flag values.

@@ -22,8 +22,8 @@ import (
 type Driver struct {
 	// Spec is the config that the session started with. It has the driver's name.
 	Spec v2alpha1.CiliumNetworkDriverNodeConfigSpec
-	// FromLast is true if Spec is the one in the journal, because the API server was silent.
-	FromLast bool
+	// FromSavedConfig is true if Spec is the one in the journal, because the API server was silent.
+	FromSavedConfig bool
 	// BootID is that of the running kernel.
 	BootID string
 }

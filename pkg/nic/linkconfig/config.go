@@ -66,7 +66,7 @@ type record struct {
 // HasHops reports whether the link is a next hop of a multipath route, or has a nexthop object.
 func (c *Config) HasHops() bool { return len(c.Multipath)+len(c.Nexthops) > 0 }
 
-// FromAddressing converts the addresses, routes and sysctls of a record that has no [Config].
+// FromAddressing builds a [Config] for a link of which only the addresses, routes and sysctls are known.
 func FromAddressing(a nic.Addressing, sysctls Sysctls) *Config {
 	r := record{Time: a.Read, Sysctls: sysctls}
 	for _, addr := range a.Addresses {

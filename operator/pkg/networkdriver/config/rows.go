@@ -82,20 +82,20 @@ func (l *tracker) put(txn statedb.WriteTxn, old, row *NodeConfig) {
 		}
 	}
 	for _, side := range []struct {
-		row *NodeConfig
-		by  int
+		row   *NodeConfig
+		delta int
 	}{{old, -1}, {row, 1}} {
 		if side.row == nil {
 			continue
 		}
 		switch side.row.State {
 		case StateFrozen:
-			l.frozen += side.by
+			l.frozen += side.delta
 		case StatePending, StateFailed:
-			l.pending += side.by
+			l.pending += side.delta
 		}
 		if side.row.WishesPending {
-			l.pending += side.by
+			l.pending += side.delta
 		}
 		g := l.configs[side.row.ClusterConfig]
 		if g == nil {
@@ -104,11 +104,11 @@ func (l *tracker) put(txn statedb.WriteTxn, old, row *NodeConfig) {
 		l.touched[side.row.ClusterConfig] = struct{}{}
 		switch {
 		case side.row.State == StateInSync:
-			g.inSync += side.by
+			g.inSync += side.delta
 		case side.row.State == StateFailed:
-			mark(g.failed, side.row.Node, side.by)
+			mark(g.failed, side.row.Node, side.delta)
 		case side.row.State == StateFrozen:
-			mark(g.frozen, side.row.Node, side.by)
+			mark(g.frozen, side.row.Node, side.delta)
 		}
 	}
 	var err error

@@ -67,8 +67,8 @@ func subnetNotes(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, i int) (notes []
 		to, err := ipspec.ParseDestination(r.To)
 		return err == nil && r.Via == "" && to.Addr().Is4() == cidr.Addr().Is4() && !ipspec.IsMulticast(to)
 	}
-	if subnet.Gateway == "" && (subnet.PerNode == nil || subnet.PerNode.GatewayOffset == nil) &&
-		slices.ContainsFunc(spec.Subnets, hasGateway) && slices.ContainsFunc(spec.Routes, needsGateway) {
+	lacksGateway := subnet.Gateway == "" && (subnet.PerNode == nil || subnet.PerNode.GatewayOffset == nil)
+	if lacksGateway && slices.ContainsFunc(spec.Subnets, hasGateway) && slices.ContainsFunc(spec.Routes, needsGateway) {
 		notes = append(notes, fmt.Sprintf("routes without via have no effect in subnet %s: it has no gateway", cidr))
 	}
 	if p := spec.PolicyRouting; p != nil && p.Derive != nil {

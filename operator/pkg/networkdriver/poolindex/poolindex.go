@@ -107,7 +107,8 @@ func (x *Index) handler(mgr manager.Manager, set func(name string, o client.Obje
 	}
 	return handler.Funcs{
 		CreateFunc: func(ctx context.Context, e event.CreateEvent, q queue) {
-			if pools := set(e.Object.GetName(), e.Object); !e.IsInInitialList { // Every network is reconciled at the start.
+			pools := set(e.Object.GetName(), e.Object)
+			if !e.IsInInitialList { // Every network is reconciled at the start.
 				enqueue(ctx, pools, q)
 			}
 		},
@@ -158,11 +159,7 @@ func (x *Index) setNode(name string, o client.Object) (changed []string) {
 		x.nodes.add(name, now)
 	}
 	for _, pool := range keysOfBoth(before.Pools, now.Pools) {
-		was, had := before.Pools[pool]
-		if is, has := now.Pools[pool]; had != has || was != is || before.Driver != now.Driver ||
-			before.Unsupported != now.Unsupported ||
-			!reflect.DeepEqual(before.VLANs[pool], now.VLANs[pool]) || !slices.Equal(before.NICs[pool], now.NICs[pool]) ||
-			slices.Contains(before.VFPools, pool) != slices.Contains(now.VFPools, pool) {
+		if poolChanged(before, now, pool) {
 			changed = append(changed, pool)
 		}
 	}
@@ -172,6 +169,18 @@ func (x *Index) setNode(name string, o client.Object) (changed []string) {
 		}
 	}
 	return changed
+}
+
+// poolChanged reports whether two verdicts of a node differ in anything that concerns the pool.
+func poolChanged(before, now serving.NodeVerdicts, pool string) bool {
+	was, had := before.Pools[pool]
+	is, has := now.Pools[pool]
+	return had != has || was != is ||
+		before.Driver != now.Driver ||
+		before.Unsupported != now.Unsupported ||
+		!reflect.DeepEqual(before.VLANs[pool], now.VLANs[pool]) ||
+		!slices.Equal(before.NICs[pool], now.NICs[pool]) ||
+		slices.Contains(before.VFPools, pool) != slices.Contains(now.VFPools, pool)
 }
 
 func (x *Index) setConfig(name string, o client.Object) (changed []string) {

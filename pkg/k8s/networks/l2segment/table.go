@@ -120,7 +120,7 @@ func (t *Table) relink(key string, touched port) bool {
 // hop records the pool and the port through which the search reached another pool.
 type hop struct {
 	from string
-	by   port
+	port port
 }
 
 // Between describes the shortest chain of shared ports from a pool in the first list to a pool in the second, or
@@ -158,7 +158,8 @@ func (t *Table) Between(pools, others []string) string {
 func describe(reached map[string]hop, pool string) string {
 	var words []string
 	for h := reached[pool]; h.from != ""; h = reached[pool] {
-		words = append(words, fmt.Sprintf("pools %s and %s have devices of PF %s on node %s", h.from, pool, h.by.pf, h.by.node))
+		words = append(words, fmt.Sprintf("pools %s and %s have devices of PF %s on node %s",
+			h.from, pool, h.port.pf, h.port.node))
 		pool = h.from
 	}
 	slices.Reverse(words)

@@ -59,7 +59,8 @@ func (c *Checker) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceC
 			if deadline, ok := ctx.Deadline(); ok && isLeaving(o.holder) {
 				maxWait.Reset(time.Until(deadline) - prepareTime)
 			}
-			if log := c.Logger.With("device", result.Device, "claim", claiminfo.Ref(claim)); !waited && o.holder != nil {
+			log := c.Logger.With("device", result.Device, "claim", claiminfo.Ref(claim))
+			if !waited && o.holder != nil {
 				log.Info(o.message, "holder", o.holder.Claim(), "holderPod", o.holder.Pod())
 			} else if !waited {
 				log.Info(o.message)

@@ -267,7 +267,8 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 		if (network.Offer != nil && network.Offer.Reserve) || (network.SLAAC != nil && network.SLAAC.Reuse) {
 			network.Reservation = new(w.position)
 		}
-		if rule, _ := c.Pools.ClaimParameters(w.pool); network.Offer != nil {
+		if network.Offer != nil {
+			rule, _ := c.Pools.ClaimParameters(w.pool)
 			network.Offer.AllowSpare = rule == v2alpha1.ClaimsAny
 		}
 		if network.Interface.AcceptRA == nil && network.SLAAC == nil && claimChoosesPlugin(c.Pools, w) {

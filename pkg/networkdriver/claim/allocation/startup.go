@@ -32,8 +32,9 @@ type Startup struct {
 	Mover    *links.Mover
 	// Pods lists the node's pods. It retries until the context ends.
 	Pods func(context.Context) ([]*corev1.Pod, error)
-	// FromLast is true if the agent started from the saved node config, because the API server did not answer.
-	FromLast bool
+	// FromSavedConfig is true if the agent started from the saved node config, because the API server did not
+	// answer.
+	FromSavedConfig bool
 	// Phases learns of the phases Restored and Compared.
 	Phases *phase.Tracker
 	// JournalOnly is a status message that is set while the state comes from the journal alone.
@@ -62,7 +63,7 @@ func (s *Startup) Run(ctx context.Context, health cell.Health) error {
 // restoreClaims restores state from the journal and the claims. If the API server is unreachable and the driver ran on
 // this node before, it starts from the journal alone, so that pods with devices are served.
 func (s *Startup) restoreClaims(ctx context.Context) error {
-	if !s.FromLast {
+	if !s.FromSavedConfig {
 		last, err := s.Journal.LastConfig()
 		if err != nil {
 			s.Restorer.Logger.Warn("Cannot determine whether the driver ran on this node before; without the API server nothing is restored", "error", err)

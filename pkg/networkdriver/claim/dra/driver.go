@@ -177,7 +177,8 @@ func (d *Driver) Run(ctx context.Context) error {
 		}
 	}()
 	publish := func() {
-		if err := d.publisher.run(ctx); ctx.Err() == nil {
+		err := d.publisher.run(ctx)
+		if ctx.Err() == nil {
 			publishErr = err
 			cancel(fmt.Errorf("publish ResourceSlices: %w", err))
 		}

@@ -59,7 +59,8 @@ func ConfirmUnprepare(ctx context.Context, log *slog.Logger, kubeletRootDir, dri
 	registerapi.RegisterRegistrationServer(server, plugin)
 	drapb.RegisterDRAPluginServer(server, plugin)
 	defer context.AfterFunc(ctx, panics.Guard(server.Stop))()
-	if err := server.Serve(listener); ctx.Err() == nil {
+	err = server.Serve(listener)
+	if ctx.Err() == nil {
 		return fmt.Errorf("serve kubelet as the driver %s: %w", driverName, err)
 	}
 	return nil

@@ -53,7 +53,8 @@ func (e *Executor) openGates(claims []kubetypes.UID, moves []*move, s types.Sand
 	return nil
 }
 
-// gateOf describes the gate of a claim. The move of an RDMA device can change its device files.
+// gateOf describes the gate of a claim. It reads the device files at each call, because the move of an RDMA device can
+// change them. It also records in RDMAFiles that the sandbox holds those files.
 func (e *Executor) gateOf(claim kubetypes.UID, rows []*tables.DRAAllocation, in *types.Attachment) (cdi.Gate, error) {
 	gate := cdi.Gate{Claim: claim, Sandbox: in.SandboxID, NetNS: in.NetNS}
 	for _, row := range rows {
@@ -77,7 +78,8 @@ func (e *Executor) gateOf(claim kubetypes.UID, rows []*tables.DRAAllocation, in 
 		}
 	}
 	for _, i := range podinterface.Of(rows) {
-		if devices := hardwareOf(i); !i.IsBond() {
+		devices := hardwareOf(i)
+		if !i.IsBond() {
 			gate.Hardware = append(gate.Hardware, devices...)
 		} else if devices != nil {
 			gate.Bonds = append(gate.Bonds, devices)
@@ -90,13 +92,15 @@ func (e *Executor) gateOf(claim kubetypes.UID, rows []*tables.DRAAllocation, in 
 // cannot tell the links of a multi-port device apart.
 func hardwareOf(i podinterface.Interface) (devices []gatehook.BusDevice) {
 	for _, m := range i.Members {
-		switch id := m.PreparedDevice.Link(); {
-		case m.Attachment == nil:
-		case id.Device == "" || id.PermMAC != "":
-			return nil
-		default:
-			devices = append(devices, gatehook.BusDevice{Bus: id.Bus, Name: id.Device})
+		if m.Attachment == nil {
+			continue
 		}
+		id := m.PreparedDevice.Link()
+		hasSeveralPorts := id.PermMAC != "" // Only such a device needs the address to identify a link.
+		if id.Device == "" || hasSeveralPorts {
+			return nil
+		}
+		devices = append(devices, gatehook.BusDevice{Bus: id.Bus, Name: id.Device})
 	}
 	return devices
 }
@@ -151,37 +155,44 @@ func (e *Executor) RemoveOtherMetadata(claims []tables.ClaimRef) {
 func (e *Executor) syncGates(pod kubetypes.UID) error {
 	var failed error
 	for _, claim := range claimsOf(e.RowsOfPod(pod)) {
-		in := commonAttachment(e.rowsOf(claim, nil))
-		var gate cdi.Gate
-		if in != nil {
-			err := e.updateMetadata([]kubetypes.UID{claim}, nil)
-			if err == nil {
-				gate, err = e.gateOf(claim, e.rowsOf(claim, nil), in)
-			}
-			if _, lostClock := errors.AsType[clockError](err); lostClock {
-				in = nil
-				e.deps.Events.Warn(podOf(e.rowsOf(claim, nil)[0]), types.ReasonFailedAttach,
-					problem.Report(err).Error())
-			} else if err != nil {
-				in = nil
-				failed = errors.Join(failed, err)
-			}
-		}
-		if in != nil {
-			_ = e.deps.Gate.OpenGate(gate) // the gate retries a failed write
-		} else {
-			e.deps.Gate.CloseGate(claim)
-		}
+		failed = errors.Join(failed, e.syncGate(claim))
 	}
 	return failed
 }
 
+// syncGate does the work of [Executor.syncGates] for one claim. A problem with a clock becomes an event, not an error.
+func (e *Executor) syncGate(claim kubetypes.UID) error {
+	rows := e.rowsOf(claim, nil)
+	in := commonAttachment(rows)
+	if in == nil {
+		e.deps.Gate.CloseGate(claim)
+		return nil
+	}
+	var gate cdi.Gate
+	err := e.updateMetadata([]kubetypes.UID{claim}, nil)
+	if err == nil {
+		gate, err = e.gateOf(claim, rows, in)
+	}
+	if _, lostClock := errors.AsType[clockError](err); lostClock {
+		e.deps.Events.Warn(podOf(rows[0]), types.ReasonFailedAttach, problem.Report(err).Error())
+		e.deps.Gate.CloseGate(claim)
+		return nil
+	}
+	if err != nil {
+		e.deps.Gate.CloseGate(claim)
+		return err
+	}
+	_ = e.deps.Gate.OpenGate(gate) // the gate retries a failed write
+	return nil
+}
+
 // closeGates closes the gates of the claims that lose an interface when the moves' devices leave their sandbox. Call it
-// before any of them leaves. others are further moves that are not committed yet.
-func (e *Executor) closeGates(leaving []*move, others ...*move) {
+// before any of them leaves. closeGates reads the rows as if the uncommitted moves were committed, to see which
+// members a bond still has. Those moves may include the leaving ones.
+func (e *Executor) closeGates(leaving []*move, uncommitted ...*move) {
 	var losing []*tables.DRAAllocation
 	for _, m := range leaving {
-		i, _ := podinterface.Find(m.row.DeviceName, e.rowsOf(m.row.ClaimUID, others))
+		i, _ := podinterface.Find(m.row.DeviceName, e.rowsOf(m.row.ClaimUID, uncommitted))
 		i.Members = slices.DeleteFunc(i.Members, func(r *tables.DRAAllocation) bool { return moveOf(r, leaving) != nil })
 		if i.Place() == nil {
 			losing = append(losing, m.row)

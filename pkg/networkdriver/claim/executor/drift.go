@@ -14,6 +14,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/routing"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -177,17 +178,22 @@ func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 		if seen[row.PodUID] || e.Attaching(row.PodUID) {
 			continue
 		}
-		if (found.Drift != nil && !isIdle(row, found.Drift)) ||
-			row.Error != "" ||
-			found.NeedsRestore ||
-			(found.IsOutdated && e.mayDescribe(row)) ||
-			e.clockChanged(row) ||
-			(!found.InPod && (e.linkMisplaced(ctx, row) || e.sandboxGone(ctx, row))) {
+		if e.seemsToDiffer(ctx, row, found) {
 			seen[row.PodUID] = true
 			suspects = append(suspects, row)
 		}
 	}
 	return suspects
+}
+
+// seemsToDiffer reports whether a scan has found the device in another state than its row records.
+func (e *Executor) seemsToDiffer(ctx context.Context, row *tables.DRAAllocation, found drift.Finding) bool {
+	return (found.Drift != nil && !isIdle(row, found.Drift)) ||
+		row.Error != "" ||
+		found.NeedsRestore ||
+		(found.IsOutdated && e.mayDescribe(row)) ||
+		e.clockChanged(row) ||
+		(!found.InPod && (e.linkMisplaced(ctx, row) || e.sandboxGone(ctx, row)))
 }
 
 // linkMisplaced reports whether the device's link is not where the row records it. It skips a virtual link that only

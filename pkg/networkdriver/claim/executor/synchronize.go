@@ -75,8 +75,10 @@ func (e *Executor) omitUnchanged(ctx context.Context, pods map[kubetypes.UID][]t
 	for i, found := range e.deps.Devices.Examine(ctx, rows) {
 		row := rows[i]
 		sandboxes := pods[rows[i].PodUID]
-		if !found.InPod || found.Drift != nil || row.Error != "" || row.State.Releasing() || row.Progress.Incomplete ||
-			len(sandboxes) != 1 || sandboxes[0].NetNS == "" || !attachedTo(row, sandboxes[0].ID) {
+		isAsRecorded := found.InPod && found.Drift == nil
+		hasWorkLeft := row.Error != "" || row.State.Releasing() || row.Progress.Incomplete
+		isInOnlySandbox := len(sandboxes) == 1 && sandboxes[0].NetNS != "" && attachedTo(row, sandboxes[0].ID)
+		if !isAsRecorded || hasWorkLeft || !isInOnlySandbox {
 			changed[row.PodUID] = true
 		}
 	}

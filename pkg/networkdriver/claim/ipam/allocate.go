@@ -328,7 +328,8 @@ func (a *allocation) checkOverlap(ctx context.Context, addr netip.Addr) error {
 	for i := range objects {
 		spec := &objects[i].Spec
 		other, err := netip.ParseAddr(spec.Address)
-		if err == nil && other == addr && spec.Network != a.row.Config.Network && spec.State == v2alpha1.AddressInUse && int(spec.Vlan) == a.network.VLAN {
+		isInUse := err == nil && other == addr && spec.State == v2alpha1.AddressInUse
+		if isInUse && spec.Network != a.row.Config.Network && int(spec.Vlan) == a.network.VLAN {
 			return overlapError(a.row, &objects[i])
 		}
 	}

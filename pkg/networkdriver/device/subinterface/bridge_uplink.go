@@ -89,7 +89,7 @@ func (p port) rememberUplink(uplinks []netlink.Link) {
 	if len(uplinks) == 0 {
 		return
 	}
-	if err := p.kernel.state.uplinks.set(p.of, uplinks[0].Attrs().Name); err != nil {
+	if err := p.kernel.state.uplinks.set(p.parentDevice, uplinks[0].Attrs().Name); err != nil {
 		p.kernel.log.Warn("Cannot record a bridge's uplink; its loss during a restart of the agent will not be reported",
 			"bridge", p.parentName(), "error", err)
 	}
@@ -107,12 +107,12 @@ func (p port) forgetUplink(h *rtlink.Conn) error {
 	}) {
 		return nil
 	}
-	return p.kernel.state.uplinks.set(p.of, "")
+	return p.kernel.state.uplinks.set(p.parentDevice, "")
 }
 
 // lostUplinkFaults reports a bridge that had an uplink. Its cause evicts no pod, because the change may be intended.
 func (o observedPort) lostUplinkFaults() ([]types.Fault, error) {
-	name, err := o.kernel.state.uplinks.get(o.of)
+	name, err := o.kernel.state.uplinks.get(o.parentDevice)
 	if name == "" {
 		return nil, err
 	}

@@ -232,7 +232,7 @@ func CiliumVLANFilter() func(types.Prepared) ([]types.Fault, error) {
 			found = map[lower][]types.Fault{}
 			began = time.Now()
 		}
-		key := lower{l.of, l.placement.Parent, prepared.Config.VLAN(), ""}
+		key := lower{l.parentDevice, l.placement.Parent, prepared.Config.VLAN(), ""}
 		settings := port{l, prepared.Config}.settings()
 		if len(settings.Trunk) > 0 {
 			key.trunk = fmt.Sprint(settings.Trunk, settings.TaggedOnly)

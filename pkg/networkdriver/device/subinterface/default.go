@@ -36,7 +36,7 @@ func (k kernel) defaultDevice() string { return k.kind + "-" + v2alpha1.DefaultP
 func (k kernel) hasDefaultParent() bool { return !k.isForBridges() && !k.isForIPoIB() }
 
 // isOnDefault reports whether the subinterface is a share of the parent [v2alpha1.DefaultParent].
-func (l *link) isOnDefault() bool { return slices.Contains(DefaultDevices(), l.of) }
+func (l *link) isOnDefault() bool { return slices.Contains(DefaultDevices(), l.parentDevice) }
 
 // followsDefaultRoute reports whether a parent stands for the NIC of the default route. No interface can have that
 // name, but an administrator can choose the NIC by giving it that alternative name.

@@ -115,7 +115,7 @@ func TestDefaultParentOnVLANInterface(t *testing.T) {
 	// A pod of release 0.6.0 has two tags, as one that names the VLAN interface has.
 	former := h.runOnDefault(Parent{IfName: "nic0.100", Mode: "bridge", Links: 9}, "3", network(30, 0))
 	require.Equal(t, "nic0.100.30", lowerOf(former))
-	former.Device.(*link).of = "macvlan-default"
+	former.Device.(*link).parentDevice = "macvlan-default"
 	require.NoError(t, former.drift())
 	require.NoError(t, former.conn().Delete(former.link().Attrs().Index)) // as with a lost sandbox
 	_, err = former.Device.Setup(t.Context(), former.Config)

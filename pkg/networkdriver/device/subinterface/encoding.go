@@ -22,7 +22,7 @@ const maxMTU = 1 << 20
 // record is the stored form of a subinterface, in the claim status and in the journal.
 type record struct {
 	Name    string `json:"name"`
-	Of      string `json:"of"`
+	Of      string `json:"of"` // the parent's device name
 	Owner   string `json:"owner"`
 	IfIndex int    `json:"ifIndex"`
 	MTU     int    `json:"mtu"`
@@ -36,7 +36,7 @@ type record struct {
 
 // Encode implements [device.Extended].
 func (l *link) Encode(to device.Store) ([]byte, error) {
-	r := record{Name: l.name, Of: l.of, Owner: l.owner, IfIndex: l.index, MTU: l.mtu, MAC: l.mac}
+	r := record{Name: l.name, Of: l.parentDevice, Owner: l.owner, IfIndex: l.index, MTU: l.mtu, MAC: l.mac}
 	if to != device.ClaimStatus {
 		r.On = l.placement
 		r.RDMA = l.rdma
@@ -74,7 +74,7 @@ func (l *link) withJournalData(data []byte) (types.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.On == nil || (nameOf(l.manager, r.On.Parent) != l.of && !l.isOnDefault()) {
+	if r.On == nil || (nameOf(l.manager, r.On.Parent) != l.parentDevice && !l.isOnDefault()) {
 		return nil, fmt.Errorf("%s link %s: the field on is missing or is not the link's parent", l.manager, l.name)
 	}
 	restored := *l
@@ -94,8 +94,8 @@ func (m *Manager) decode(data []byte) (*link, error) {
 		return nil, fmt.Errorf("%s link: name %.64q is not that of a subinterface of %.64q", m.kind, r.Name, r.Of)
 	}
 	return &link{
-		kernel: m.kernel, manager: m.kind, name: r.Name, of: r.Of, owner: r.Owner, location: location{index: r.IfIndex},
-		mtu: r.MTU, mac: r.MAC,
+		kernel: m.kernel, manager: m.kind, name: r.Name, parentDevice: r.Of, owner: r.Owner,
+		location: location{index: r.IfIndex}, mtu: r.MTU, mac: r.MAC,
 	}, nil
 }
 

@@ -18,10 +18,10 @@ import (
 // link is one claim's subinterface on a parent.
 type link struct {
 	device.Defaults
-	kernel  kernel
-	manager types.DeviceManagerType
-	name    string
-	of      string // the parent's device name
+	kernel       kernel
+	manager      types.DeviceManagerType
+	name         string
+	parentDevice string
 	// owner is a hash that identifies the claim's request. It is part of the alias, so that another pod cannot make its
 	// own interface look like this one.
 	owner string
@@ -40,6 +40,8 @@ type location struct {
 	// lower is the index of the interface on which a deferred subinterface is to be created. It is not stored.
 	lower int
 }
+
+func (l location) isSetUp() bool { return l.index != 0 }
 
 // placement is the parent and the mode with which a subinterface is created.
 type placement struct {
@@ -68,8 +70,8 @@ var (
 // Info implements [device.Extended].
 func (l *link) Info() device.Info {
 	return device.Info{
-		Traits: traitsOf(l.manager), Name: l.name, KernelIfName: hostName(l.name), ShareOf: l.of, RDMAName: l.rdma.Name,
-		Limits: l.limits(), CheckConfig: checkConfig, ReadRDMAPort: l.rdmaPort,
+		Traits: traitsOf(l.manager), Name: l.name, KernelIfName: hostName(l.name), ShareOf: l.parentDevice,
+		RDMAName: l.rdma.Name, Limits: l.limits(), CheckConfig: checkConfig, ReadRDMAPort: l.rdmaPort,
 		LinkType: l.kernel.linkType(), NeededByNode: l.NeededByNode, IsOnNodeNIC: l.IsOnNodeNIC,
 	}
 }
@@ -92,17 +94,18 @@ func (l *link) Link() nic.Identity {
 	return nic.Identity{Kind: kind, Alias: aliasOf(l.name) + "/" + l.owner, Index: l.index}
 }
 
-// HostState has no MTU. The lower interface may have a smaller MTU than the parent had, and a subinterface that cannot
-// be restored would never be released.
+// HostState has no MTU. A release restores this state, and the kernel refuses an MTU above that of the lower interface,
+// which may be smaller than the parent's was. The subinterface would then never be released.
 func (l *link) HostState() nic.State {
-	if l.index == 0 {
+	if !l.isSetUp() {
 		return nic.State{}
 	}
 	return nic.State{Name: hostName(l.name), MAC: l.mac}
 }
 
 func (l *link) limits() devicefit.Facts {
-	// For a VLAN on the default parent, Setup compares the MTU with that of the trunk.
+	// A VLAN on the default parent may be on the NIC below that parent, so the parent's MTU does not limit it. Setup
+	// compares the VLAN's MTU with that of the NIC.
 	d := devicefit.Facts{NIC: l.parentName(), VLANsHaveOwnMTU: l.followsDefaultRoute()}
 	if l.placement != nil {
 		d.Mode = l.placement.Mode
@@ -124,7 +127,7 @@ func checkConfig(cfg types.DeviceConfig) error {
 // parentName returns the parent's name in the configuration, or its device name if that is unknown.
 func (l *link) parentName() string {
 	if l.placement == nil {
-		return l.of
+		return l.parentDevice
 	}
 	return l.placement.Parent
 }

@@ -78,7 +78,7 @@ func (p *parent) name() string { return nameOf(p.manager, p.Parent.IfName) }
 
 func (p *parent) newShare(name, owner string) device.Extended {
 	l := &link{
-		kernel: p.kernel, manager: p.manager, name: name, of: p.name(), owner: hash("alias of " + owner),
+		kernel: p.kernel, manager: p.manager, name: name, parentDevice: p.name(), owner: hash("alias of " + owner),
 		placement: &placement{p.Parent.IfName, p.Mode}, mtu: p.mtu, rdma: p.hardware.rdma,
 	}
 	if p.isDefault {

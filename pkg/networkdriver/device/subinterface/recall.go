@@ -15,7 +15,7 @@ import (
 var _ device.Share = (*link)(nil)
 
 // ShareOf implements [device.Share].
-func (l *link) ShareOf() string { return l.of }
+func (l *link) ShareOf() string { return l.parentDevice }
 
 // sharedLinks remembers the host's interfaces by index, so that the subinterfaces of one parent cause one request.
 type sharedLinks map[int]netlink.Link

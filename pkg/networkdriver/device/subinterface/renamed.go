@@ -29,7 +29,7 @@ func (m *Manager) podsElsewhere(p Parent, named nicInfo, nics map[string]nicInfo
 	below := sharedLinks{}
 	device := nameOf(m.kind, p.IfName)
 	for s := range m.kernel.eachShare {
-		if s.of != device {
+		if s.parentDevice != device {
 			continue
 		}
 		parent := s.presentParent(h, below)
@@ -52,7 +52,7 @@ func (m *Manager) podsElsewhere(p Parent, named nicInfo, nics map[string]nicInfo
 // unless the NIC with the default route, routed, had that name until it was renamed.
 func (k kernel) pinnedNIC(nics map[string]nicInfo, routed string) (name string) {
 	for s := range k.eachShare {
-		if s.of != k.defaultDevice() {
+		if s.parentDevice != k.defaultDevice() {
 			continue
 		}
 		name = s.placement.Parent

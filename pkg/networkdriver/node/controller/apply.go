@@ -69,9 +69,9 @@ func (c *Controller) apply(ctx context.Context) {
 	log.Info("Node config is applied", "pools", len(spec.Pools))
 }
 
-// startFromLast starts a session from the last applied node config, if there is one, so that pods with devices do not
-// wait for the API server. The config that the API server returns later is applied as a change.
-func (c *Controller) startFromLast(cause string) {
+// startFromSavedConfig starts a session from the last applied node config, if there is one, so that pods with devices
+// do not wait for the API server. The config that the API server returns later is applied as a change.
+func (c *Controller) startFromSavedConfig(cause string) {
 	if c.session != nil {
 		return
 	}

@@ -86,8 +86,9 @@ type Params struct {
 	// NewJournal returns a journal without a driver name, which only reads entries and the saved NodeConfig. The
 	// controller uses it before the session exists.
 	NewJournal func() *journal.Journal
-	// NewSession is called at most once. fromLast is true if spec is the saved one, because the API server is silent.
-	NewSession func(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fromLast bool) *Session
+	// NewSession is called at most once. fromSavedConfig is true if spec is the saved one, because the API server
+	// is silent.
+	NewSession func(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fromSavedConfig bool) *Session
 }
 
 // Session has the components that depend on the driver's name, as far as the controller configures them or reports
@@ -242,7 +243,7 @@ func (c *Controller) Run(ctx context.Context, health cell.Health) error {
 			maxWait.Stop()
 			c.Follow(ctx, event.Config)
 		case <-maxWait.C:
-			c.startFromLast("the API server has not answered since the agent started")
+			c.startFromSavedConfig("the API server has not answered since the agent started")
 		case <-c.passes.due:
 			c.passes.begin()
 			c.notePending(ctx)
@@ -301,7 +302,7 @@ func (c *Controller) followCRDs(ctx context.Context, watch *statedb.WatchSet) {
 	}
 	c.unusableCRD = &nodestatus.Problem{Reason: reason, Message: state.Problem}
 	c.Events.WarnNode(reason, state.Problem)
-	c.startFromLast("the CRDs are not usable")
+	c.startFromSavedConfig("the CRDs are not usable")
 	if c.session == nil {
 		c.serveExisting(ctx, v2alpha1.DefaultDriverName)
 	}

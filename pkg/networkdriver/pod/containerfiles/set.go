@@ -170,7 +170,8 @@ func (s *Set) sync(key string, g *group) (written []string, err error) {
 		return written, err
 	}
 	g.err = err
-	if path := g.files[len(g.files)-1].Path; err != nil {
+	path := g.files[len(g.files)-1].Path
+	if err != nil {
 		s.log.Error("Cannot update container file, retrying", "file", path, "error", err)
 	} else {
 		s.log.Info("Container file is up to date again", "file", path)

@@ -39,7 +39,8 @@ func errHeld(file string) error {
 // because its parent's device is the node's.
 func presentFiles(dev types.Device, config types.DeviceConfig) types.Exposure {
 	info := device.InfoOf(dev)
-	if info.RDMAName == "" || info.RDMADevice().Soft || (!config.RDMA && (info.ShareOf != "" || info.IsShared())) {
+	isShared := info.ShareOf != "" || info.IsShared()
+	if info.RDMAName == "" || info.RDMADevice().Soft || (isShared && !config.RDMA) {
 		return types.Exposure{}
 	}
 	// A device whose files cannot be found has none that a container could open.

@@ -72,9 +72,16 @@ func (u *update) yieldToDevices(lister *routeLister, eth0 *primary) error {
 // shareMetric lets a network's default route have the metric that Cilium's route has got from [update.yieldToDevices].
 func (p *plan) shareMetric(eth0 primary) {
 	own := eth0.ciliumDefaults()
+	if len(own) == 0 || own[0].Priority <= 0 {
+		return
+	}
 	for i, c := range p.routes {
-		if r := c.route; len(own) > 0 && own[0].Priority > 0 && c.action == addOrFail && isDefault(*r) &&
-			r.Family == netlink.FAMILY_V4 && r.Table == unix.RT_TABLE_MAIN && r.Priority == own[0].Priority {
+		if c.action != addOrFail {
+			continue
+		}
+		r := c.route
+		isMainIPv4 := r.Family == netlink.FAMILY_V4 && r.Table == unix.RT_TABLE_MAIN
+		if isMainIPv4 && isDefault(*r) && r.Priority == own[0].Priority {
 			p.routes[i].action = prepend
 		}
 	}

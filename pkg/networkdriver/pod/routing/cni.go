@@ -22,8 +22,8 @@ import (
 // This file and those with the prefix cni_ configure a link with the parameter cni. test/oracle compares the result
 // with that of the real plugins.
 
-// WithKeptAddresses returns the configuration with the addresses and routes that amd-host-device gives a NIC in place
-// of keepAddresses. It returns any other configuration unchanged.
+// WithKeptAddresses replaces keepAddresses in a configuration for amd-host-device: the result lists the NIC's host
+// addresses, and the routes that the plugin derives from them. It returns any other configuration unchanged.
 func WithKeptAddresses(log *slog.Logger, dev types.Device, config types.DeviceConfig) types.DeviceConfig {
 	if !config.KeepAddresses || config.CNISettings().Plugin != types.PluginAMDHostDevice {
 		return config
@@ -50,9 +50,12 @@ func WithKeptAddresses(log *slog.Logger, dev types.Device, config types.DeviceCo
 func (p *plan) routeLikeCNI(config types.DeviceConfig, eth0 primary, cluster *netipx.IPSet) {
 	sbr := sourceRouting(config)
 	replace := config.CNI.ReplaceDefaultRoutes
+	hasTablePerAddress := sbr != nil && sbr.Table == 0
+	tookDefaultRoute := false
 	var bySource []types.Route
 	for _, r := range config.InPod().Routes {
-		if sbr != nil && sbr.Table == 0 && r.Table == 0 && !r.Preferred {
+		namesTable := r.Table != 0
+		if hasTablePerAddress && !namesTable && !r.Preferred {
 			bySource = append(bySource, r)
 			continue
 		}
@@ -60,12 +63,13 @@ func (p *plan) routeLikeCNI(config types.DeviceConfig, eth0 primary, cluster *ne
 		if r.Preferred && replace {
 			route.Table = unix.RT_TABLE_MAIN
 		}
-		if r.To.Bits() == 0 && route.Table == unix.RT_TABLE_MAIN {
-			if replace && !r.Preferred {
-				continue
-			}
+		isMainDefault := r.To.Bits() == 0 && route.Table == unix.RT_TABLE_MAIN
+		if isMainDefault && replace && !r.Preferred {
+			continue // With ReplaceDefaultRoutes, only preferred routes become default routes.
+		}
+		if isMainDefault && !tookDefaultRoute {
 			p.takeDefaultRoute(eth0, cluster, replace)
-			eth0 = primary{} // once is enough
+			tookDefaultRoute = true
 		}
 		p.route(prepend, route)
 	}
@@ -133,7 +137,8 @@ func splitIPv6Multipath(routes []netlink.Route) (single []netlink.Route) {
 
 // addAgain deletes and adds the listed routes of one link, and keeps their order.
 func addAgain(pod *nic.Place, routes []netlink.Route) error {
-	// IPv4 puts a new route first. IPv6 puts it last, and a deletion without a gateway hits the link's first route.
+	// Add the IPv4 routes in reverse order, because IPv4 puts a new route first. Add the IPv6 routes in the listed
+	// order, because IPv6 puts a new route last, and a deletion without a gateway hits the link's first route.
 	var ordered []netlink.Route
 	for _, r := range routes {
 		if r.Family == netlink.FAMILY_V6 {
@@ -145,7 +150,7 @@ func addAgain(pod *nic.Place, routes []netlink.Route) error {
 	for _, r := range ordered {
 		add := pod.PrependRoute
 		if r.Protocol == unix.RTPROT_KERNEL {
-			add = pod.AppendRoute
+			add = pod.AppendRoute // The kernel also appends the routes that it adds for an address.
 		}
 		r.Flags &= unix.RTNH_F_ONLINK // the other flags report a state
 		if err := pod.DeleteRoute(&r); err != nil {

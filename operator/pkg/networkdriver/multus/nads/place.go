@@ -221,7 +221,8 @@ func (p *placer) formFor(r *request, n *network) *convert.Definition {
 	if r.invalid != nil || r.forms[0].Network == nil || (len(n.Spec.Subnets) == 0 && !lists(n, r.key)) {
 		return nil
 	}
-	if d := r.forms[0]; isOwn(n) {
+	if isOwn(n) {
+		d := r.forms[0]
 		e := p.ownEnforcement(&n.Spec)
 		if r.checkGuarantees(e, n.Spec.AddressOwner) == nil && e == p.ownEnforcement(d.Network) &&
 			slices.Equal(n.Spec.Pools, d.Network.Pools) && sameSettings(n.Spec, *d.Network) {

@@ -220,7 +220,8 @@ func (p *placer) newRequest(nad *nad, blocked error) *request {
 			r.least = e
 		}
 	}
-	if t != nil && (!isLive(t) || (nad.mayUseClasses(t) && (name == "" || (n != nil && r.current == n)))) {
+	namesNoOtherNetwork := name == "" || (n != nil && r.current == n)
+	if t != nil && (!isLive(t) || (nad.mayUseClasses(t) && namesNoOtherNetwork)) {
 		r.previous = t
 		r.previousNetwork = name
 	}

@@ -131,7 +131,8 @@ func (r *allocationReconciler) allocate(ctx context.Context, pod *corev1.Pod, al
 		return err
 	}
 	for i, claim := range claims {
-		if unprotected := lockedPatch(claim); controllerutil.AddFinalizer(claim, resourceapi.Finalizer) {
+		unprotected := lockedPatch(claim)
+		if controllerutil.AddFinalizer(claim, resourceapi.Finalizer) {
 			if err := r.client.Patch(ctx, claim, unprotected); err != nil {
 				return err
 			}

@@ -33,7 +33,8 @@ func (ch *Checker) PolicyPod(uid kubetypes.UID) (pod netpolicy.Pod, bypass netpo
 	kept, _ := ch.pods.of(uid)
 	for _, c := range kept.containers {
 		next := netpolicy.Bypass{Cause: c.bypass(), OnlyNetRaw: !c.privileged && c.has == netRaw}
-		if !c.idle && next.Cause != "" && (bypass.Cause == "" || bypass.OnlyNetRaw && !next.OnlyNetRaw) {
+		isWorse := bypass.Cause == "" || (bypass.OnlyNetRaw && !next.OnlyNetRaw)
+		if !c.idle && next.Cause != "" && isWorse {
 			bypass = next
 		}
 	}

@@ -193,7 +193,8 @@ func (c *Collector) collect(kernel Kernel, rows []*tables.DRAAllocation,
 			continue
 		}
 		for _, f := range exported {
-			if value := base.since(series{desc: f.desc}, f.value(counters)); !isSilent {
+			value := base.since(series{desc: f.desc}, f.value(counters))
+			if !isSilent {
 				metrics = append(metrics, prometheus.MustNewConstMetric(f.desc, prometheus.CounterValue, value, values...))
 			}
 		}

@@ -65,8 +65,10 @@ type Files struct {
 // openGate holds the contents of an open gate's files.
 type openGate struct {
 	sandbox string
-	// plain and hooked are the CDI spec without and with the gate hook.
-	plain, hooked []byte
+	// hooked is the CDI spec with the gate hook.
+	hooked []byte
+	// fallback is the CDI spec for when the hook is unusable. It has no hook, unless the claim has a clock.
+	fallback []byte
 	// exposed is [Gate.Exposed].
 	exposed []Exposed
 	// place is the file that the gate hook reads.
@@ -170,7 +172,7 @@ func (f *Files) write(claim kubetypes.UID, o *openGate) error {
 		return f.files.Write(string(claim), f.specFile(claim, o.hooked))
 	}
 	if o.hooked == nil || f.hookErr != nil {
-		return f.files.Write(string(claim), f.specFile(claim, o.plain))
+		return f.files.Write(string(claim), f.specFile(claim, o.fallback))
 	}
 	return f.files.Write(string(claim), f.hookFile(claim, o.place), f.specFile(claim, o.hooked))
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"tags.cncf.io/container-device-interface/pkg/parser"
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
@@ -28,7 +29,7 @@ func (f *Files) contents(g Gate) (o *openGate, err error) {
 		if err != nil {
 			return nil, err
 		}
-		ns.Close()
+		ns.Close() // Only the ID is needed, and Open has read it.
 		place := gatehook.Place{
 			NetNS: ns.ID, Sandbox: g.Sandbox, Hardware: g.Hardware, Bonds: g.Bonds, DeviceFiles: g.deviceFiles(),
 			Claim: g.ClaimName, Pod: g.Pod,
@@ -43,11 +44,12 @@ func (f *Files) contents(g Gate) (o *openGate, err error) {
 			return nil, err
 		}
 	}
-	if len(g.clocks) > 0 { // without the hook, the number of a clock could come to mean another one
-		o.plain = o.hooked
+	if len(g.clocks) > 0 {
+		// Without the hook, the number of a clock could come to mean another one. So the fallback keeps the hook.
+		o.fallback = o.hooked
 		return o, nil
 	}
-	o.plain, err = f.spec(g, specs.ContainerEdits{}, marker)
+	o.fallback, err = f.spec(g, specs.ContainerEdits{}, marker)
 	return o, err
 }
 
@@ -98,7 +100,7 @@ func (g Gate) edits(device, env string) specs.ContainerEdits {
 		if deviceName(g.Claim, e.Request) == device {
 			addresses = append(addresses, e.Address)
 			deviceFiles = append(deviceFiles, e.Nodes...)
-			variable = addressVariable(e.PodClaim, device[len(g.Claim)+1:])
+			variable = addressVariable(e.PodClaim, resourceclaim.BaseRequestRef(e.Request))
 		}
 	}
 	if len(addresses) > 0 {

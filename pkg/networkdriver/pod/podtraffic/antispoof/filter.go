@@ -105,7 +105,8 @@ func (f *Filter) update(i podinterface.Interface, pod []*tables.DRAAllocation, i
 		f.XDP.Deny(row.PodUID, i.Link().NetNS)
 	}
 	state := f.expected(row, p, found...)
-	if digest := state.Digest; err != nil {
+	if err != nil {
+		digest := state.Digest
 		state = withoutRules(missing)
 		state.Digest = digest
 	}

@@ -15,9 +15,9 @@ import (
 
 // lastReading is what the rules of an interface had dropped when it left its pod.
 type lastReading struct {
-	of       podinterface.Interface
-	counts   map[traffic.Cause]uint64
-	examples []traffic.Example
+	podInterface podinterface.Interface
+	counts       map[traffic.Cause]uint64
+	examples     []traffic.Example
 }
 
 // End reads the counters of an interface that is about to leave its pod, for the next scan. A Job's pod can begin and
@@ -42,7 +42,7 @@ func (m *Monitor) reportEnded(withoutBaseline sets.Set[key], now time.Time) {
 	m.ended = nil
 	m.mu.Unlock()
 	for _, last := range ended {
-		k := keyOf(last.of)
+		k := keyOf(last.podInterface)
 		if withoutBaseline.Has(k) {
 			continue
 		}
@@ -58,7 +58,7 @@ func (m *Monitor) reportEnded(withoutBaseline sets.Set[key], now time.Time) {
 		if len(h.episodes) > 0 && h.report.message == "" && now.Sub(b.warnedAt) >= eventTime {
 			b.warnedAt = now
 			m.budgets[k.pod] = b
-			m.warn(last.of, reportOf(h.episodes, last.examples))
+			m.warn(last.podInterface, reportOf(h.episodes, last.examples))
 		}
 	}
 }

@@ -61,7 +61,8 @@ func (b *builder) buildBridge() {
 	}
 	b.rule(send, goTo(b.outbound))
 
-	if source := b.portHook("guest-source", expr.MetaKeyOIF); b.t.CheckSource {
+	source := b.portHook("guest-source", expr.MetaKeyOIF)
+	if b.t.CheckSource {
 		b.checkGuestSource(source)
 	}
 }

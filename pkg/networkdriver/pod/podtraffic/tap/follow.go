@@ -107,7 +107,7 @@ func (s *stream) countLimits(targets []target) {
 }
 
 func (s *stream) readLimit(t target) (map[traffic.Cause]uint64, error) {
-	limit := t.of.Config().Bandwidth()
+	limit := t.podInterface.Config().Bandwidth()
 	if limit == (types.Bandwidth{}) {
 		return map[traffic.Cause]uint64{}, nil
 	}
@@ -119,5 +119,5 @@ func (s *stream) readLimit(t target) (map[traffic.Cause]uint64, error) {
 			return nil, err
 		}
 	}
-	return s.Limits.Drops(t.of, counts[t.netns])
+	return s.Limits.Drops(t.podInterface, counts[t.netns])
 }

@@ -25,7 +25,7 @@ import (
 
 // target is an interface in a pod.
 type target struct {
-	of             podinterface.Interface
+	podInterface   podinterface.Interface
 	pod, network   string
 	podUID         kubetypes.UID
 	netns, sandbox string
@@ -64,7 +64,9 @@ func choose(r traffic.Request, rows []*tables.DRAAllocation) (targets []target, 
 			continue
 		}
 		names = append(names, i.Name())
-		t := target{of: i, pod: row.Pod(), podUID: row.PodUID, network: row.Config.Network, tables: drops.TablesOf(i)}
+		t := target{
+			podInterface: i, pod: row.Pod(), podUID: row.PodUID, network: row.Config.Network, tables: drops.TablesOf(i),
+		}
 		for _, m := range i.Present() {
 			l := link{m.DeviceName, m.Attachment.IfName, m.Attachment.DeviceIndex()}
 			if i.IsBond() {
