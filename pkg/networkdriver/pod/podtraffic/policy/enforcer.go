@@ -76,6 +76,8 @@ type Enforcer struct {
 	crd        *crdWatch
 	watches    map[string]*namespaceWatch
 	interfaces map[key]memory
+	// isClosed keeps a late call from starting a watch that nobody would stop.
+	isClosed bool
 }
 
 type key struct {
@@ -145,11 +147,19 @@ func (e *Enforcer) remember(row *tables.DRAAllocation, edit func(*memory)) {
 }
 
 // Start begins to watch the CRD, so that the first pod need not wait for that.
-func (e *Enforcer) Start() { e.crdState() }
+func (e *Enforcer) Start() {
+	e.mu.Lock()
+	e.isClosed = false
+	e.mu.Unlock()
+	e.crdState()
+}
 
 func (e *Enforcer) crdState() crdState {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.isClosed {
+		return crdUnknown
+	}
 	if e.crd == nil {
 		e.crd = watchCRD(e.Logger, e.API, func() { e.Changed(metav1.NamespaceAll) })
 	}
@@ -514,6 +524,7 @@ func (e *Enforcer) Close() {
 	e.mu.Lock()
 	crd := e.crd
 	e.crd = nil
+	e.isClosed = true
 	e.mu.Unlock()
 	if crd != nil {
 		crd.stop()
