@@ -252,7 +252,7 @@ func (j *Journal) saveAs(driver, node string, row *tables.DRAAllocation, committ
 			j.path(e.Name), err).Fix("make sure that there is space and that %s can be written", j.Dir)
 	}
 	crashpoint.Here(crashpoint.JournalAfter)
-	return j.insert(e)
+	return errors.Join(j.insert(e), j.removeLeaseFile(e.Name))
 }
 
 // Quarantine records in the table why the device cannot be restored from its entry. It does not change the file.
@@ -301,7 +301,7 @@ func (j *Journal) Remove(row *tables.DRAAllocation) error {
 	if err := j.remove(j.path(e.Name)); err != nil {
 		return fmt.Errorf("remove journal entry %s of a released device: %w", j.path(e.Name), err)
 	}
-	return j.delete(e)
+	return errors.Join(j.delete(e), j.removeLeaseFile(e.Name))
 }
 
 // insert and delete update the table. The caller must hold j.mu.

@@ -5,7 +5,6 @@ package journal
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -59,7 +58,10 @@ func (j *Journal) migrateLeaseFiles(entries []*Entry) error {
 				err = j.write(j.path(device), complete)
 			}
 			if err != nil {
-				return fmt.Errorf("move %s into its entry: %w", name, err)
+				// A full disk must not keep the devices from being restored, or their leases from being renewed.
+				j.Logger.Warn("Cannot move a lease file into its journal entry; the file stays until the entry is saved",
+					"device", device, "error", err)
+				continue
 			}
 		}
 		if err := j.remove(filepath.Join(j.Dir, name)); err != nil {
@@ -83,4 +85,13 @@ func completeLease(e *Entry, data []byte) bool {
 	lease.NotApplied = file.NotApplied
 	lease.IsUnused = file.IsUnused
 	return true
+}
+
+// removeLeaseFile removes a file that the migration has left, once the device's entry is saved or removed. It would
+// otherwise overwrite newer values at the next start. The caller must hold j.mu.
+func (j *Journal) removeLeaseFile(device string) error {
+	if _, isLeft := j.files[device+leaseSuffix]; !isLeft {
+		return nil
+	}
+	return j.remove(filepath.Join(j.Dir, device+leaseSuffix))
 }

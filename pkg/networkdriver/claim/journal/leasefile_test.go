@@ -81,9 +81,14 @@ func TestLeaseFileStaysUntilItsEntryIsWritten(t *testing.T) {
 	require.NoError(t, os.MkdirAll(filepath.Join(obstacle, "content"), 0o700))
 	params := open(t, filepath.Join(t.TempDir(), "other"), "boot", slog.New(slog.DiscardHandler)).Params
 	params.Dir = dir
-	require.ErrorContains(t, New(params).Open(), "move a.lease into its entry")
+	j := New(params)
+	require.NoError(t, j.Open(), "running pods need their leases also on a full disk")
+	require.Equal(t, leased().Config.Lease(), j.Entries()[0].Config.Lease())
+	require.FileExists(t, filepath.Join(dir, "a.lease"))
 
 	require.NoError(t, os.RemoveAll(obstacle))
+	require.NoError(t, j.Save(leased(), true))
+	require.NoFileExists(t, filepath.Join(dir, "a.lease"))
 	requireMigrated(t, dir)
 }
 
