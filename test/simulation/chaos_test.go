@@ -374,6 +374,7 @@ func (s *sim) reboot() {
 // rest stops injecting failures and repairs the damage that no component would repair.
 func (s *sim) rest() {
 	s.note("rest")
+	s.deleteForgottenPods()
 	s.faults = faults{since: time.Now(), quiet: true}
 	if s.agent != nil {
 		s.agent.crashIn = 0
@@ -386,4 +387,25 @@ func (s *sim) rest() {
 	clear(s.api.cutOff)
 	s.api.away = false
 	s.runtime.off = false
+}
+
+// deleteForgottenPods deletes the pods that wait in a sandbox for another pod's claim, if kubelet has lost its
+// checkpoint since. Kubelet calls Prepare only before it creates a sandbox, so it no longer knows that they use the
+// claim, and unprepares that claim with the other pod. No driver can repair that.
+func (s *sim) deleteForgottenPods() {
+	for _, p := range s.api.sortedPods() {
+		if p.ending || s.kubelet.ready(p) == nil {
+			continue
+		}
+		for _, c := range p.claims {
+			info := s.kubelet.claims[c.uid]
+			isForgotten := info == nil || !info.pods[p.uid]
+			isShared := c.object != nil && len(c.object.Status.ReservedFor) > 1
+			isWaiting := slices.ContainsFunc(p.containers, func(c *container) bool { return !c.started })
+			if isForgotten && isShared && isWaiting {
+				s.note("  pod %s is deleted, because kubelet has forgotten that it waits for claim %s", p.name, c.name)
+				s.api.delete(p, false)
+			}
+		}
+	}
 }
