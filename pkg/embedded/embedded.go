@@ -125,6 +125,7 @@ func (d Driver) start(host Host, imports Imports) {
 		func() (prometheus.Registerer, *health.Checks, *debugapi.AgentRoutes) {
 			return registry, s.checks, api.agent
 		},
+		func() health.StopLimit { return health.StopLimit(hookTimeout) },
 	)})
 	h, flags := d.newHive(func() (cell.Lifecycle, hive.Shutdowner) { return &s.hooks, s })
 	api.settings = d.settings(flags, host.Settings)

@@ -160,3 +160,7 @@ func (s *Supervisor) Hopeless(restartHelps func(job string) bool) error {
 	}
 	return nil
 }
+
+// StopLimit is how long an application waits for each of its jobs to stop, before it goes on to the next. An
+// application that waits for all of them provides none.
+type StopLimit time.Duration

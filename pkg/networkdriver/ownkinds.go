@@ -4,6 +4,7 @@
 package networkdriver
 
 import (
+	"fmt"
 	"log/slog"
 
 	"github.com/cilium/hive/cell"
@@ -53,11 +54,18 @@ type addedKinds struct {
 	Kinds []DeviceKind `group:"network-driver-device-kinds"`
 }
 
-func allKinds(added addedKinds, managers *netmanager.Host, cilium *ciliumvlan.Detector) (devicecell.Kinds, error) {
+func allKinds(c wiring.Config, added addedKinds, managers *netmanager.Host, cilium *ciliumvlan.Detector,
+) (devicecell.Kinds, error) {
+	if !c.Enabled() { // A driver that is off must not fail the application's start.
+		return devicecell.Kinds{}, nil
+	}
 	all, err := withAdded(ownKinds(managers, cilium), added.Kinds)
+	if err != nil {
+		return devicecell.Kinds{}, fmt.Errorf("network driver: %w", err)
+	}
 	return devicecell.Kinds{
 		All: all, LeaveVLAN: sriov.LeaveVLAN, Permit: subinterface.Permit,
 		ExamineShare: subinterface.CiliumVLANFilter(), NotePods: cilium.NotePods,
 		DefaultParents: subinterface.DefaultDevices, IsOn: subinterface.IsOn,
-	}, err
+	}, nil
 }

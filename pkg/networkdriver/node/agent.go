@@ -71,6 +71,8 @@ type Params struct {
 	Health         *health.Checks
 	// Shutdowner stops the application if only a restart can fix the driver. Every hive provides one.
 	Shutdowner hive.Shutdowner
+	// StopLimit comes from an application that does not wait for its jobs indefinitely.
+	StopLimit health.StopLimit `optional:"true"`
 	// LocalAPI comes from the cell of package debugapi. Without it, cilium-dbg cannot ask the agent.
 	LocalAPI *debugapi.AgentRoutes `optional:"true"`
 

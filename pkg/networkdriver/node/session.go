@@ -113,7 +113,7 @@ func (a *Agent) give(driver wiring.Driver) given {
 	cache := claimstatus.NewCache()
 	return given{
 		Config: p.Config, Driver: driver, Phases: a.Phases, Supervisor: a.Supervisor, Events: a.Events,
-		Jobs: &wiring.Jobs{Supervisor: a.Supervisor, Phases: a.Phases},
+		Jobs: &wiring.Jobs{Supervisor: a.Supervisor, Phases: a.Phases, StopLimit: p.StopLimit},
 
 		Tables:  wiring.Tables{DB: p.DB, Devices: p.Devices, Allocations: p.Allocations, Pools: p.Pools, Faults: p.Faults},
 		Reports: p.Reports, Entries: p.Journal, Usage: a.State, Quarantine: a.Quarantine,

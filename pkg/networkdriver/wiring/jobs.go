@@ -6,6 +6,7 @@ package wiring
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/cilium/hive/cell"
 
@@ -43,21 +44,30 @@ func Loops(run func(context.Context)) func(context.Context, cell.Health) error {
 type Jobs struct {
 	Supervisor *health.Supervisor
 	Phases     *phase.Tracker
-	List       []Job
+	// StopLimit, if not zero, is how long the application waits for [Jobs.Run] to return.
+	StopLimit health.StopLimit
+	List      []Job
 }
 
 // Add appends jobs. It must not be called once they run.
 func (j *Jobs) Add(jobs ...Job) { j.List = append(j.List, jobs...) }
 
-// Run runs all jobs until the context ends, and then stops one after the other.
+// Run runs all jobs until the context ends, and then stops one after the other. Inside Cilium, a job that has panicked
+// never returns, and the others must not go on without it. So once half of the StopLimit has passed, Run stops all
+// remaining jobs at once.
 func (j *Jobs) Run(ctx context.Context, health cell.Health) error {
+	all, stopAll := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopAll()
 	var stops []func()
 	for _, job := range j.List {
-		running, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		running, cancel := context.WithCancel(all)
 		ended := make(chan struct{})
 		go panics.Guard(func() {
 			defer close(ended)
-			j.Supervise(running, health.NewScope(job.Name), job)
+			scope := health.NewScope("job-" + job.Name)
+			defer scope.Close()
+			scope.OK("Running")
+			j.Supervise(running, scope, job)
 		})()
 		stops = append(stops, func() {
 			cancel()
@@ -65,6 +75,9 @@ func (j *Jobs) Run(ctx context.Context, health cell.Health) error {
 		})
 	}
 	<-ctx.Done()
+	if j.StopLimit != 0 {
+		defer time.AfterFunc(time.Duration(j.StopLimit)/2, panics.Guard(func() { stopAll() })).Stop()
+	}
 	for _, stop := range slices.Backward(stops) {
 		stop()
 	}

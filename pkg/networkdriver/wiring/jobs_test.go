@@ -50,3 +50,30 @@ func TestJobsStartInTheirPhaseAndStopInReverse(t *testing.T) {
 		require.Equal(t, []string{"start slow", "start fast", "stop slow", "stop fast"}, lines)
 	})
 }
+
+func TestJobThatHangsKeepsNoOtherRunning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		jobs := &Jobs{
+			Supervisor: health.NewSupervisor(slog.New(slog.DiscardHandler)), Phases: phase.NewTracker(),
+			StopLimit: health.StopLimit(time.Second),
+		}
+		stopped, hanging := make(chan struct{}), make(chan struct{})
+		defer close(hanging)
+		jobs.Add(
+			Job{Name: "nri", Run: Loops(func(ctx context.Context) {
+				<-ctx.Done()
+				close(stopped)
+			})},
+			Job{Name: "kubelet", Run: Loops(func(context.Context) { <-hanging })},
+		)
+		ctx, cancel := context.WithCancel(t.Context())
+		scope, _ := cell.NewSimpleHealth()
+		go func() { _ = jobs.Run(ctx, scope) }()
+		synctest.Wait()
+
+		began := time.Now()
+		cancel()
+		<-stopped
+		require.Less(t, time.Since(began), time.Second)
+	})
+}
