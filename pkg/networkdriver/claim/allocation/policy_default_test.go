@@ -45,6 +45,7 @@ func TestPolicyNeedsOnlyItsCRD(t *testing.T) {
 
 		f.enforcer.Close() // The policy goes while the agent is down.
 		f.deletePolicy("closed")
+		f.enforcer.Start()
 		f.RulesChanged("")
 		require.Zero(t, f.scanned())
 		require.True(t, f.accepts("eth1", 80))
@@ -75,6 +76,7 @@ func TestUncheckedAddressIsHeldFromTheStart(t *testing.T) {
 		require.NoError(t, f.prepare("a"))
 		f.enforcer.Close()
 		f.apiDown.Store(true)
+		f.enforcer.Start()
 		for range 2 { // The watch of the namespace starts after that of the CRD.
 			f.scanned()
 		}

@@ -230,6 +230,7 @@ func TestRulesFollowAndAreRepaired(t *testing.T) {
 		// A restarted agent knows nothing, and cannot check the addresses.
 		f.apiDown.Store(true)
 		f.enforcer.Close()
+		f.enforcer.Start()
 		f.RulesChanged(f.namespace)
 		f.addPolicy("web", "ingress: [{ports: [{port: 80}]}]")
 		time.Sleep(time.Minute)
