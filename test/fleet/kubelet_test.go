@@ -56,15 +56,13 @@ func (c *cluster) schedule(agents []*agent, perNode int, prefix string) (pods []
 			pods = append(pods, &pod{agent: a, device: deviceName(i), claim: claim})
 		}
 	}
+	each(c.tb, pods, 8, c.createPodOf)
 	c.createClaims(pods)
 	return pods
 }
 
 func (c *cluster) createClaims(pods []*pod) {
 	each(c.tb, pods, 8, func(p *pod) error {
-		if err := c.createPodOf(p); err != nil {
-			return err
-		}
 		claims := c.admin.ResourceV1().ResourceClaims(p.claim.Namespace)
 		created, err := claims.Create(c.tb.Context(), p.claim, metav1.CreateOptions{})
 		if err != nil {
