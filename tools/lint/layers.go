@@ -47,7 +47,7 @@ func layers() map[string]string {
 	}
 	// The agent's four parts form a stack: node, claim, pod, device. Each may use those below it, and what all share.
 	const (
-		shared    = forAgent + agent + "/types " + agent + "/tables " + agent + "/phase "
+		shared    = forAgent + agent + "/types " + agent + "/tables " + agent + "/phase " + agent + "/wiring "
 		forDevice = shared + agent + "/device "
 		forPod    = forDevice + agent + "/pod "
 		forClaim  = forPod + agent + "/claim "
@@ -56,6 +56,7 @@ func layers() map[string]string {
 		agent + "/types":  forAgent,
 		agent + "/phase":  base,
 		agent + "/tables": forDevice,
+		agent + "/wiring": shared,
 		agent + "/device": forDevice,
 		agent + "/dummy":  forDevice,
 		agent + "/sriov":  forDevice,

@@ -12,8 +12,8 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 )
 
 // lanFixture is a node with one NIC, another host on its LAN, and a pod.

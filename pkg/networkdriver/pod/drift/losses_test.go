@@ -16,10 +16,10 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/policyroute"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"go4.org/netipx"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 )
 
 // A neighbour's kernel accepts the announcements and replaces the MAC address that it cached for a previous link.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 )
 
 // BenchmarkAttachDetach moves a link into a pod and back, and then makes the same two moves with bare requests on open

@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 

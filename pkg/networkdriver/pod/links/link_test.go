@@ -17,9 +17,9 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 )
 
 func withLink(link types.LinkSettings) types.DeviceConfig {

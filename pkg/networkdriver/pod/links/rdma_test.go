@@ -13,10 +13,10 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 )
 
 // rdmaCapable is a link with an RDMA device.

@@ -16,8 +16,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/drift"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 )
 
 // The tests of this package attach a link with package links, and ask the kernel how it routes.

@@ -15,11 +15,11 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/routing"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/policyroute"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 )
 
 // own adds addresses and routes to a link on the host, and returns the device with them as the kernel reports them.

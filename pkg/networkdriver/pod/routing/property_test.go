@@ -27,9 +27,9 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 )
 
 // familyValues are the values that a random configuration is drawn from. Each list has some that must be refused.

@@ -23,8 +23,8 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/test/lab"
 )

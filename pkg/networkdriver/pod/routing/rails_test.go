@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 )
 
 // Traffic leaves by the rail of its source address, or without one by the rail of its destination.

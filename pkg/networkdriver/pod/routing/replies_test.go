@@ -15,9 +15,9 @@ import (
 	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/routing"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 )
 
 // test/paths sends traffic through these rules. The tests here cover their life cycle.

@@ -12,7 +12,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 )
 
 func TestListRoutesOfMissingObjects(t *testing.T) {

@@ -15,10 +15,10 @@ import (
 	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/routing"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 )
 
 // A running pod has a macvlan with a preferred route and keepOnEth0, and a NIC with a lease. Each step of the change

@@ -22,10 +22,10 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/slaac"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/routing"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pod/podtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/testutils/podtest"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 

@@ -32,8 +32,8 @@ func (c condition) describe() (reason, message string) {
 	if c.notices.SilentGateway.IsValid() {
 		return traffic.ReasonGatewaySilent, message
 	}
-	if reason = c.report.reason.String(); reason != "" {
-		return reason, message
+	if reported := c.report.reason.String(); reported != "" {
+		return reported, message
 	}
 	return c.notices.Reason(), message
 }
