@@ -23,9 +23,10 @@ var Analyzer = &analysis.Analyzer{
 }
 
 const (
-	module  = "github.com/cilium/networkdriver/"
-	allowed = module + "pkg/kernel/rtlink"
-	library = "github.com/vishvananda/netlink"
+	module      = "github.com/cilium/networkdriver/"
+	allowed     = module + "pkg/kernel/rtlink"
+	testHelpers = module + "pkg/testutils/"
+	library     = "github.com/vishvananda/netlink"
 )
 
 // product matches the import paths of the packages that make up the driver's binaries.
@@ -36,7 +37,8 @@ var product = regexp.MustCompile(`^` + regexp.QuoteMeta(module) + `(pkg|cmd|oper
 var listing = regexp.MustCompile(`List|Subscribe|Diag|^(BridgeVlanTunnelShow|DevlinkGetDeviceParams|LinkGetProtinfo|SocketGet)$`)
 
 func run(pass *analysis.Pass) (any, error) {
-	if path := pass.Pkg.Path(); !product.MatchString(path) || path == allowed {
+	path := pass.Pkg.Path()
+	if !product.MatchString(path) || path == allowed || strings.HasPrefix(path, testHelpers) {
 		return nil, nil
 	}
 	for _, file := range pass.Files {
