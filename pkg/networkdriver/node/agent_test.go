@@ -58,3 +58,14 @@ func TestHangingDriftScanFailsLiveness(t *testing.T) {
 		require.ErrorContains(t, a.alive(), "scan for device drift")
 	})
 }
+
+func TestRestartHelpsOnlyWithInternalFailures(t *testing.T) {
+	jobs := &wiring.Jobs{List: []wiring.Job{{Name: "kubelet", FailsExternally: true}, {Name: "restore"}}}
+	a := &Agent{Controller: controller.New(controller.Params{Phases: phase.NewTracker()}), session: &session{Jobs: jobs}}
+	a.Phases.Complete(phase.Alone, phase.Started)
+	for name, helps := range map[string]bool{
+		"restore": true, "driver": true, "kubelet": false, lockJob: false, lastConfigJob: false,
+	} {
+		require.Equal(t, helps, a.restartHelps(name), name)
+	}
+}

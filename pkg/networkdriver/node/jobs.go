@@ -63,10 +63,7 @@ func (a *Agent) jobs() []job.Job {
 		}),
 	}
 	if traffic := a.metrics.traffic; traffic != nil {
-		jobs = append(jobs, a.job("counter-baselines", phase.Alone, func(ctx context.Context, _ cell.Health) error {
-			traffic.Run(ctx)
-			return nil
-		}))
+		jobs = append(jobs, a.job("counter-baselines", phase.Alone, wiring.Loops(traffic.Run)))
 	}
 	return append(jobs,
 		a.job(lastConfigJob, phase.Restored, a.KeepConfig),

@@ -76,7 +76,8 @@ func (j *Jobs) Run(ctx context.Context, health cell.Health) error {
 	}
 	<-ctx.Done()
 	if j.StopLimit != 0 {
-		defer time.AfterFunc(time.Duration(j.StopLimit)/2, panics.Guard(func() { stopAll() })).Stop()
+		deadline := time.AfterFunc(time.Duration(j.StopLimit)/2, panics.Guard(func() { stopAll() }))
+		defer deadline.Stop()
 	}
 	for _, stop := range slices.Backward(stops) {
 		stop()

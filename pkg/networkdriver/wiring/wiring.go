@@ -2,7 +2,7 @@
 // Copyright Authors of the Cilium Network Driver
 
 // Package wiring has what the cells of all four parts share: the flags, the driver's identity, the tables and the list
-// of jobs. Only cells import it. A component takes just what it needs.
+// of jobs. Only the cells and the controller import it. Any other component takes just what it needs.
 package wiring
 
 import (
