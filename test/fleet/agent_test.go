@@ -193,9 +193,15 @@ func (c *cluster) countAsked(agents []*agent) (asked float64) {
 	return asked
 }
 
-// awaitAllocated waits until every NodeConfig is ready and reports that number of allocated devices. It asks rarely,
-// because each list adds to the CPU time of the API server.
+// awaitAllocated is [cluster.awaitStatus] for nodes that publish all their devices.
 func (c *cluster) awaitAllocated(agents []*agent, allocated int32) {
+	c.tb.Helper()
+	c.awaitStatus(agents, devices, allocated)
+}
+
+// awaitStatus waits until every NodeConfig is ready and reports those numbers of devices. It asks rarely, because each
+// list adds to the CPU time of the API server.
+func (c *cluster) awaitStatus(agents []*agent, published, allocated int32) {
 	c.tb.Helper()
 	require.EventuallyWithT(c.tb, func(t *assert.CollectT) {
 		configs := c.nodeConfigs(agents)
@@ -203,7 +209,7 @@ func (c *cluster) awaitAllocated(agents []*agent, allocated int32) {
 		for _, config := range configs {
 			status := config.Status
 			require.True(t, meta.IsStatusConditionTrue(status.Conditions, v2alpha1.ConditionReady), "%v", status.Conditions)
-			require.Equal(t, []int32{devices, allocated}, []int32{status.Devices, status.AllocatedDevices}, config.Name)
+			require.Equal(t, []int32{published, allocated}, []int32{status.Devices, status.AllocatedDevices}, config.Name)
 		}
 	}, patience, 2*time.Second)
 }

@@ -97,7 +97,7 @@ func startFabric(b *testing.B, nodes int) *fabric {
 	f.launch(agents)
 	require.Eventually(b, func() bool { return f.requests.count("create resourceslices") >= (1+rails)*len(agents) },
 		patience, tick, "each agent creates one slice in a dry run and one for each rail")
-	time.Sleep(5 * time.Second) // The agents report their status.
+	f.awaitStatus(agents, rails, 0)
 	each(b, f.pods, 8, f.createPodOf)
 	f.createClaims(f.pods)
 	f.requests.take()

@@ -106,10 +106,6 @@ func probeTwice(s *sim) {
 	}
 }
 
-func (w *simNode) DuplicateAddress(row *tables.DRAAllocation, message string) {
-	w.sim.log("event for %s: %s", row.PodName, message)
-}
-
 // checkProbed checks that a link in a pod has no address that is yet to be probed.
 func (s *sim) checkProbed(v *vf, c *claim) {
 	isUnprobed := func(address netip.Prefix) bool { return !v.probed && !slices.Contains(v.foundFree, address) }
