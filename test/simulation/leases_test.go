@@ -234,6 +234,7 @@ func keepLeases(s *sim) {
 	s.dhcp.down = false
 	s.converge("after the server is back")
 
+	s.runtime.keepsNetNS = true // A bond cannot release its lease from anywhere else.
 	s.endAll()
 	s.runFor(time.Minute, func() bool { return leases() == 0 && len(s.runtime.sandboxes) == 0 })
 	if s.dhcp.bindings != [256]binding{} {

@@ -35,6 +35,8 @@ type containerRuntime struct {
 	plugin    *agentRun // the connected plugin, or nil
 	// off is true while NRI is unavailable.
 	off bool
+	// keepsNetNS is true if each stop hook names the sandbox's network namespace. Otherwise chance decides.
+	keepsNetNS bool
 	// A plugin is synchronized only while no request is running.
 	requests int
 	syncing  bool
@@ -316,7 +318,7 @@ func (r *containerRuntime) stop(sb *sandbox) error {
 	s := r.sim
 	p := r.process
 	withNetNS := false
-	end := r.begin("stop "+sb.id, func() { r.die(sb); withNetNS = s.chance(0.5) })
+	end := r.begin("stop "+sb.id, func() { r.die(sb); withNetNS = s.chance(0.5) || r.keepsNetNS })
 	_ = r.hook("StopPodSandbox "+sb.id, func(ctx context.Context, a *agentRun) error {
 		return a.Hooks.StopPodSandbox(ctx, sb.event(withNetNS))
 	})

@@ -128,7 +128,7 @@ func mayRelease(i podinterface.Interface) bool { return i.Stored().Config.OwnsLe
 // releaseWithoutPod releases the lease of an interface whose device has returned to the host. CRI-O deletes a pod's
 // network namespace before it reports the stop.
 func (e *Executor) releaseWithoutPod(ctx context.Context, i podinterface.Interface, m *move) error {
-	if m.err != nil || m.row.State.Releasing() {
+	if m.err != nil || m.row.State.Releasing() || i.IsBond() { // A bond exists only in its pod.
 		return errors.New("the pod's network namespace is gone")
 	}
 	var unsent error
