@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -90,9 +91,11 @@ func TestEditsUnderAPod(t *testing.T) {
 	before := e.writeNetworks(cases, func(c *editCase) []byte { return c.before })
 	after := e.writeNetworks(cases, func(c *editCase) []byte { return c.after })
 
-	for name, verdict := range e.diffVerdicts(before) {
-		assert.Equal(e, "Safe", verdict, "the new network %s", name)
-	}
+	e.eventually("the verdicts on the new networks", func() string { // The node may have yet to report its NICs.
+		unsafe := e.diffVerdicts(before)
+		maps.DeleteFunc(unsafe, func(_, verdict string) bool { return verdict == "Safe" })
+		return problemIf(len(unsafe) > 0, fmt.Sprint(unsafe))
+	})
 	// From here on the node has the devices, so that a verdict on a new network depends only on its settings.
 	var bare []*editCase
 	for _, kind := range kinds {
@@ -118,18 +121,23 @@ func TestEditsUnderAPod(t *testing.T) {
 		e.startEditedPod(c, "next")
 	}
 	for _, c := range cases {
+		if c.asChange == "Safe" || c.advisesRecreating() {
+			e.waitRunning(c.network + "-next") // On a busy machine, a pod that starts can have a failure's event first.
+		}
 		e.judgeEdit(c, e.awaitStartOrRefusal(c.network+"-next"))
 	}
 }
 
+func (c *editCase) advisesRecreating() bool {
+	return strings.Contains(c.advice, "recreate the pod, or undo")
+}
+
 func (e *T) judgeEdit(c *editCase, refusal string) {
-	advisesRecreating := strings.Contains(c.advice, "recreate the pod, or undo")
+	advisesRecreating := c.advisesRecreating()
 	e.Logf("%s: new %s, change %s, advises recreating %t, refusal %q", c.network, c.asNew, c.asChange,
 		advisesRecreating, refusal)
 	if refusal != "" {
-		assert.NotEqual(e, "Safe", c.asChange, "%s: the edit is Safe, but the next pod does not start", c.network)
 		assert.True(e, c.asNew != "Safe" || c.dependsOnPod, "%s: the new network is Safe, but no pod starts", c.network)
-		assert.False(e, advisesRecreating, "%s: the next pod does not start, but the advice is: %s", c.network, c.advice)
 		assert.Contains(e, c.advice, "undo the change", c.network)
 		return
 	}
