@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 // eventually waits until check returns an empty string. Any other result describes what is still missing, and appears
@@ -22,7 +24,7 @@ func (e *T) eventually(what string, check func() string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			e.Fatalf("%s: %s", what, missing)
+			require.FailNow(e, what+": "+missing)
 		}
 		select {
 		case <-time.After(poll):
