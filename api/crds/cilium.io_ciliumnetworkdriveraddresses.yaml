@@ -55,6 +55,16 @@ spec:
       name: Device
       priority: 1
       type: string
+    - description: Service that has the address instead of a claim
+      jsonPath: .spec.service
+      name: Service
+      priority: 1
+      type: string
+    - description: Pod that has the Service's address
+      jsonPath: .status.holder.name
+      name: Holder
+      priority: 1
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -65,7 +75,8 @@ spec:
           CiliumNetworkDriverAddress records that an IP address is assigned to a device. The object's name contains the
           address, so the API server guarantees uniqueness. The node's agent creates and deletes the object. Do not delete it
           while the node exists, because a pod may still use the address. A reserved address becomes Released instead of being
-          deleted, and the agent on the pod's next node takes it over.
+          deleted, and the agent on the pod's next node takes it over. The operator creates and deletes the address of a
+          Service.
         properties:
           apiVersion:
             description: |-
@@ -116,7 +127,8 @@ spec:
                 minLength: 1
                 type: string
               namespace:
-                description: namespace is the namespace of the claim and the pod.
+                description: namespace is the namespace of the claim and the pod,
+                  or of the Service.
                 maxLength: 63
                 minLength: 1
                 type: string
@@ -255,6 +267,12 @@ spec:
                 - pod
                 - request
                 type: object
+              service:
+                description: service names the Service that has the address. Such
+                  an address has no node, claim, pod, request or device.
+                maxLength: 63
+                minLength: 1
+                type: string
               state:
                 default: InUse
                 description: state is InUse while a device has the address, and Released
@@ -303,13 +321,8 @@ spec:
                 type: integer
             required:
             - address
-            - claim
-            - device
             - namespace
             - network
-            - node
-            - pod
-            - request
             type: object
             x-kubernetes-validations:
             - message: an address without a reservation is immutable
@@ -321,15 +334,15 @@ spec:
                 == oldSelf.network && self.address == oldSelf.address && self.__namespace__
                 == oldSelf.__namespace__ && self.pod.name == oldSelf.pod.name'
             - message: an address that is InUse is its device's until it is Released
-              rule: oldSelf.state != 'InUse' || self.node == oldSelf.node && self.claim.name
-                == oldSelf.claim.name && self.claim.uid == oldSelf.claim.uid && self.pod.uid
-                == oldSelf.pod.uid && self.request == oldSelf.request && self.device
-                == oldSelf.device && has(self.vlan) == has(oldSelf.vlan) && (!has(self.vlan)
-                || self.vlan == oldSelf.vlan) && has(self.pool) == has(oldSelf.pool)
-                && (!has(self.pool) || self.pool == oldSelf.pool) || has(oldSelf.secondUser)
-                && !has(self.secondUser) && self.node == oldSelf.secondUser.node &&
-                self.claim.uid == oldSelf.secondUser.claim.uid && self.pod.uid ==
-                oldSelf.secondUser.pod.uid && self.device == oldSelf.secondUser.device
+              rule: oldSelf.state != 'InUse' || has(oldSelf.service) || self.node
+                == oldSelf.node && self.claim.name == oldSelf.claim.name && self.claim.uid
+                == oldSelf.claim.uid && self.pod.uid == oldSelf.pod.uid && self.request
+                == oldSelf.request && self.device == oldSelf.device && has(self.vlan)
+                == has(oldSelf.vlan) && (!has(self.vlan) || self.vlan == oldSelf.vlan)
+                && has(self.pool) == has(oldSelf.pool) && (!has(self.pool) || self.pool
+                == oldSelf.pool) || has(oldSelf.secondUser) && !has(self.secondUser)
+                && self.node == oldSelf.secondUser.node && self.claim.uid == oldSelf.secondUser.claim.uid
+                && self.pod.uid == oldSelf.secondUser.pod.uid && self.device == oldSelf.secondUser.device
             - message: a Released address can only change to InUse
               rule: oldSelf.state != 'Released' || self.state == 'InUse' || self ==
                 oldSelf
@@ -353,6 +366,172 @@ spec:
             - message: the two users of an address release it one at a time
               rule: '!has(oldSelf.secondUser) || self.state == ''InUse'' && (!has(self.secondUser)
                 || self.secondUser == oldSelf.secondUser)'
+            - message: an address needs either service, or all of node, claim, pod,
+                request and device
+              rule: '[has(self.node), has(self.claim), has(self.pod), has(self.request),
+                has(self.device)].all(isSet, isSet != has(self.service))'
+            - fieldPath: .service
+              message: the address of a Service cannot be reserved
+              rule: '!has(self.service) || !has(self.reservation) && !has(self.virtualMachine)'
+          status:
+            description: status says which pod has a Service's addresses. Only the
+              first address of a Service has one.
+            properties:
+              addresses:
+                description: addresses are the Service's addresses, which move together.
+                  The first is this object's.
+                items:
+                  maxLength: 39
+                  type: string
+                maxItems: 2
+                type: array
+                x-kubernetes-list-type: atomic
+              formerNodes:
+                description: |-
+                  formerNodes have lost the addresses while they were silent, and may still answer for them. Each node's agent
+                  removes its own entry.
+                items:
+                  maxLength: 253
+                  type: string
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
+              gateway:
+                description: gateway is that of the first address's subnet. A pod
+                  that reaches it counts as connected.
+                maxLength: 45
+                type: string
+              handshake:
+                description: handshake is the last message between the agents of the
+                  standby and the holder.
+                enum:
+                - Accepted
+                - Released
+                - Requested
+                - Refused
+                - CutOff
+                type: string
+              holder:
+                description: holder is the pod that has the addresses.
+                properties:
+                  address:
+                    description: address is the interface's own address in the subnet
+                      of the Service's first address.
+                    maxLength: 39
+                    type: string
+                  mac:
+                    description: mac is the interface's MAC address.
+                    maxLength: 128
+                    type: string
+                  name:
+                    description: name is the object's name.
+                    maxLength: 253
+                    type: string
+                  node:
+                    description: node is the pod's node.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  uid:
+                    description: uid is the object's UID.
+                    maxLength: 128
+                    minLength: 1
+                    type: string
+                required:
+                - address
+                - name
+                - node
+                - uid
+                type: object
+              leaveReason:
+                description: leaveReason is why the holder should lose the addresses,
+                  or has lost them. It is empty while the holder is ready.
+                enum:
+                - FirstUse
+                - PodUnready
+                - PodTerminating
+                - PodGone
+                - LinkLost
+                - PodDeselected
+                - Withdrawn
+                - HolderSilent
+                - Restored
+                type: string
+              obstacle:
+                description: obstacle is why a pod could not take the addresses, such
+                  as another host that has one.
+                maxLength: 512
+                type: string
+              selector:
+                description: selector is the Service's label selector. Network policies
+                  count the addresses for each pod that it matches.
+                maxLength: 8192
+                type: string
+              standby:
+                description: standby is the only pod that may take the addresses next.
+                properties:
+                  address:
+                    description: address is the interface's own address in the subnet
+                      of the Service's first address.
+                    maxLength: 39
+                    type: string
+                  mac:
+                    description: mac is the interface's MAC address.
+                    maxLength: 128
+                    type: string
+                  name:
+                    description: name is the object's name.
+                    maxLength: 253
+                    type: string
+                  node:
+                    description: node is the pod's node.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  uid:
+                    description: uid is the object's UID.
+                    maxLength: 128
+                    minLength: 1
+                    type: string
+                required:
+                - address
+                - name
+                - node
+                - uid
+                type: object
+              standbySince:
+                description: standbySince is when the standby was first asked to take
+                  the addresses.
+                format: date-time
+                type: string
+              term:
+                description: |-
+                  term grows whenever a pod takes the addresses. It is at least that time, in milliseconds since 1970, so that it
+                  also grows across a restore of etcd.
+                format: int64
+                maximum: 9007199254740991
+                minimum: 0
+                type: integer
+              unreadySince:
+                description: unreadySince is the time since which the addresses have
+                  no ready holder.
+                format: date-time
+                type: string
+              unreportedMove:
+                description: unreportedMove is the cause of the last move, until the
+                  operator has recorded its event.
+                enum:
+                - FirstUse
+                - PodUnready
+                - PodTerminating
+                - PodGone
+                - LinkLost
+                - PodDeselected
+                - Withdrawn
+                - HolderSilent
+                - Restored
+                type: string
+            type: object
         required:
         - spec
         type: object
@@ -373,4 +552,5 @@ spec:
     - jsonPath: .spec.secondUser.node
     served: true
     storage: true
-    subresources: {}
+    subresources:
+      status: {}

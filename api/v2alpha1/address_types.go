@@ -48,6 +48,8 @@ const (
 	// LabelReservation is the label that identifies the owner of a reserved address, as computed by
 	// [AddressReservation.Label]. The agent uses it to find the addresses reserved for a pod.
 	LabelReservation = "networkdriver.cilium.io/reservation"
+	// LabelService is the label that holds the name of an address's Service. The operator caches only such addresses.
+	LabelService = "networkdriver.cilium.io/service"
 )
 
 // States of an address.
@@ -61,6 +63,7 @@ const (
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:categories={cilium},scope=Cluster,path=ciliumnetworkdriveraddresses,singular=ciliumnetworkdriveraddress,shortName=ndaddr
 // +kubebuilder:storageversion
+// +kubebuilder:subresource:status
 // +kubebuilder:selectablefield:JSONPath=`.spec.node`
 // +kubebuilder:selectablefield:JSONPath=`.spec.secondUser.node`
 // +kubebuilder:printcolumn:name="Network",type=string,JSONPath=`.spec.network`,description="Network of the address"
@@ -71,6 +74,8 @@ const (
 // +kubebuilder:printcolumn:name="Pod",type=string,JSONPath=`.spec.pod.name`,description="Pod that has the device"
 // +kubebuilder:printcolumn:name="Claim",type=string,JSONPath=`.spec.claim.name`,description="Claim that has the device",priority=1
 // +kubebuilder:printcolumn:name="Device",type=string,JSONPath=`.spec.device`,description="The device",priority=1
+// +kubebuilder:printcolumn:name="Service",type=string,JSONPath=`.spec.service`,description="Service that has the address instead of a claim",priority=1
+// +kubebuilder:printcolumn:name="Holder",type=string,JSONPath=`.status.holder.name`,description="Pod that has the Service's address",priority=1
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.startsWith(self.spec.network + '.')",message="the name must have the form <network>.<address>",fieldPath=".metadata"
 // +kubebuilder:validation:XValidation:rule="!isIP(self.spec.address) || (ip(self.spec.address).family() == 4 ? self.metadata.name == self.spec.network + '.' + self.spec.address : self.metadata.name.matches('[.]([0-9a-f]{4}-){7}[0-9a-f]{4}$') && ip(self.metadata.name.substring(self.metadata.name.size() - 39).replace('-', ':')) == ip(self.spec.address))",message="the name must end with the address, an IPv6 address as eight groups of four digits joined by '-'",fieldPath=".metadata"
@@ -78,7 +83,8 @@ const (
 // CiliumNetworkDriverAddress records that an IP address is assigned to a device. The object's name contains the
 // address, so the API server guarantees uniqueness. The node's agent creates and deletes the object. Do not delete it
 // while the node exists, because a pod may still use the address. A reserved address becomes Released instead of being
-// deleted, and the agent on the pod's next node takes it over.
+// deleted, and the agent on the pod's next node takes it over. The operator creates and deletes the address of a
+// Service.
 type CiliumNetworkDriverAddress struct {
 	metav1.TypeMeta `json:",inline"`
 	// +optional
@@ -88,6 +94,11 @@ type CiliumNetworkDriverAddress struct {
 	//
 	// +required
 	Spec CiliumNetworkDriverAddressSpec `json:"spec"`
+
+	// status says which pod has a Service's addresses. Only the first address of a Service has one.
+	//
+	// +optional
+	Status ServiceAddressStatus `json:"status,omitzero"`
 }
 
 // +kubebuilder:object:root=true
@@ -104,12 +115,14 @@ type CiliumNetworkDriverAddressList struct {
 //
 // +kubebuilder:validation:XValidation:rule="self == oldSelf || has(oldSelf.reservation) || has(oldSelf.virtualMachine)",message="an address without a reservation is immutable"
 // +kubebuilder:validation:XValidation:rule="!has(oldSelf.reservation) || has(self.reservation) && self.reservation.claim == oldSelf.reservation.claim && self.reservation.request == oldSelf.reservation.request && self.reservation.ordinal == oldSelf.reservation.ordinal && self.network == oldSelf.network && self.address == oldSelf.address && self.__namespace__ == oldSelf.__namespace__ && self.pod.name == oldSelf.pod.name",message="the reservation of an address is immutable"
-// +kubebuilder:validation:XValidation:rule="oldSelf.state != 'InUse' || self.node == oldSelf.node && self.claim.name == oldSelf.claim.name && self.claim.uid == oldSelf.claim.uid && self.pod.uid == oldSelf.pod.uid && self.request == oldSelf.request && self.device == oldSelf.device && has(self.vlan) == has(oldSelf.vlan) && (!has(self.vlan) || self.vlan == oldSelf.vlan) && has(self.pool) == has(oldSelf.pool) && (!has(self.pool) || self.pool == oldSelf.pool) || has(oldSelf.secondUser) && !has(self.secondUser) && self.node == oldSelf.secondUser.node && self.claim.uid == oldSelf.secondUser.claim.uid && self.pod.uid == oldSelf.secondUser.pod.uid && self.device == oldSelf.secondUser.device",message="an address that is InUse is its device's until it is Released"
+// +kubebuilder:validation:XValidation:rule="oldSelf.state != 'InUse' || has(oldSelf.service) || self.node == oldSelf.node && self.claim.name == oldSelf.claim.name && self.claim.uid == oldSelf.claim.uid && self.pod.uid == oldSelf.pod.uid && self.request == oldSelf.request && self.device == oldSelf.device && has(self.vlan) == has(oldSelf.vlan) && (!has(self.vlan) || self.vlan == oldSelf.vlan) && has(self.pool) == has(oldSelf.pool) && (!has(self.pool) || self.pool == oldSelf.pool) || has(oldSelf.secondUser) && !has(self.secondUser) && self.node == oldSelf.secondUser.node && self.claim.uid == oldSelf.secondUser.claim.uid && self.pod.uid == oldSelf.secondUser.pod.uid && self.device == oldSelf.secondUser.device",message="an address that is InUse is its device's until it is Released"
 // +kubebuilder:validation:XValidation:rule="oldSelf.state != 'Released' || self.state == 'InUse' || self == oldSelf",message="a Released address can only change to InUse"
 // +kubebuilder:validation:XValidation:rule="self.state == 'InUse' ? !has(self.releasedAt) : has(self.releasedAt) && (has(self.reservation) || self.?virtualMachine.?reserved.orValue(false))",message="a Released address requires releasedAt and a reservation; an InUse address must not have releasedAt",fieldPath=".state"
 // +kubebuilder:validation:XValidation:rule="!has(oldSelf.virtualMachine) ? !has(self.virtualMachine) : has(self.virtualMachine) && self.network == oldSelf.network && self.address == oldSelf.address && self.__namespace__ == oldSelf.__namespace__ && self.virtualMachine.name == oldSelf.virtualMachine.name && self.virtualMachine.interface == oldSelf.virtualMachine.interface && (oldSelf.state == 'Released' || self.virtualMachine == oldSelf.virtualMachine)",message="the virtual machine of an address is immutable"
 // +kubebuilder:validation:XValidation:rule="!has(self.secondUser) || has(self.virtualMachine) && self.state == 'InUse'",message="only a virtual machine's address that is InUse can have a second user",fieldPath=".secondUser"
 // +kubebuilder:validation:XValidation:rule="!has(oldSelf.secondUser) || self.state == 'InUse' && (!has(self.secondUser) || self.secondUser == oldSelf.secondUser)",message="the two users of an address release it one at a time"
+// +kubebuilder:validation:XValidation:rule="[has(self.node), has(self.claim), has(self.pod), has(self.request), has(self.device)].all(isSet, isSet != has(self.service))",message="an address needs either service, or all of node, claim, pod, request and device"
+// +kubebuilder:validation:XValidation:rule="!has(self.service) || !has(self.reservation) && !has(self.virtualMachine)",message="the address of a Service cannot be reserved",fieldPath=".service"
 type CiliumNetworkDriverAddressSpec struct {
 	// network is the name of the network.
 	//
@@ -158,12 +171,12 @@ type CiliumNetworkDriverAddressSpec struct {
 
 	// node is the node that uses the address, or used it last.
 	//
-	// +required
+	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
-	Node string `json:"node"`
+	Node string `json:"node,omitempty"`
 
-	// namespace is the namespace of the claim and the pod.
+	// namespace is the namespace of the claim and the pod, or of the Service.
 	//
 	// +required
 	// +kubebuilder:validation:MinLength=1
@@ -172,27 +185,34 @@ type CiliumNetworkDriverAddressSpec struct {
 
 	// claim is the claim that the device is prepared for.
 	//
-	// +required
-	Claim AddressOwner `json:"claim"`
+	// +optional
+	Claim AddressOwner `json:"claim,omitzero"`
 
 	// pod is the pod that has the claim's devices.
 	//
-	// +required
-	Pod AddressOwner `json:"pod"`
+	// +optional
+	Pod AddressOwner `json:"pod,omitzero"`
 
 	// request is the claim's request that the device satisfies.
 	//
-	// +required
+	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=127
-	Request string `json:"request"`
+	Request string `json:"request,omitempty"`
 
 	// device is the device's name.
 	//
-	// +required
+	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=63
-	Device string `json:"device"`
+	Device string `json:"device,omitempty"`
+
+	// service names the Service that has the address. Such an address has no node, claim, pod, request or device.
+	//
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=63
+	Service string `json:"service,omitempty"`
 
 	// virtualMachine is set if the address belongs to a virtual machine instead of its pod.
 	//

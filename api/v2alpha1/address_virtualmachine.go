@@ -105,10 +105,11 @@ func (s *CiliumNetworkDriverAddressSpec) FirstUser() AddressUser {
 // IsShared reports whether two pods of a virtual machine have the address.
 func (s *CiliumNetworkDriverAddressSpec) IsShared() bool { return s.SecondUser != AddressUser{} }
 
-// Users returns the devices that have the address: none if it is Released, and two if it is shared.
+// Users returns the devices that have the address: none if it is Released or a Service's, and two if it is
+// shared.
 func (s *CiliumNetworkDriverAddressSpec) Users() []AddressUser {
 	switch {
-	case s.State == AddressReleased:
+	case s.State == AddressReleased, s.Service != "":
 		return nil
 	case s.IsShared():
 		return []AddressUser{s.FirstUser(), s.SecondUser}

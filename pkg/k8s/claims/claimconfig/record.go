@@ -40,6 +40,8 @@ type Record struct {
 	Config DeviceConfig `json:"config"`
 	// Device is the prepared device, for the manager's RestoreDevice.
 	Device json.RawMessage `json:"device"`
+	// ServiceAddresses are those that the device's interface has now.
+	ServiceAddresses ServiceAddresses `json:"serviceAddresses,omitempty"`
 }
 
 // DecodeRecord decodes a record and validates its fields. The caller must check that it matches the claim and the
@@ -65,6 +67,9 @@ func DecodeRecord(raw []byte) (Record, error) {
 	}
 	if err := r.Config.Check(); err != nil {
 		return Record{}, fmt.Errorf("record: config.%w", err)
+	}
+	if len(r.ServiceAddresses) > MaxServiceAddresses {
+		return Record{}, fmt.Errorf("record: serviceAddresses has more than %d entries", MaxServiceAddresses)
 	}
 	return r, nil
 }

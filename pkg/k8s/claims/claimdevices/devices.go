@@ -81,6 +81,8 @@ type Device struct {
 	BondMember int
 	// Addresses are the device's unicast addresses, except link-local ones.
 	Addresses []netip.Addr
+	// ForServices says whether the device can have the addresses of Services, and which it has.
+	ForServices ForServices
 	// Userspace is true if the device has a userspace driver.
 	Userspace bool
 	// Attached is true while the pod has the device.
@@ -121,11 +123,12 @@ func newDevice(request string, record claimconfig.Record, status resourceapi.All
 		Pod: record.PodUID, Request: request, Pool: status.Pool, Network: config.Network,
 		PCIAddress: PCIFunctionOf(record).PCIAddr,
 		Interface:  link.InterfaceName, MAC: link.HardwareAddress, BondMember: config.BondMember,
-		Userspace: config.Driver != "",
-		Addresses: addresses(joined.Addresses, link.IPs),
-		Policy:    joined.Policy,
-		Attached:  meta.IsStatusConditionTrue(status.Conditions, "Ready"),
-		Healthy:   passesTraffic(meta.FindStatusCondition(status.Conditions, ConditionHealthy)),
+		Userspace:   config.Driver != "",
+		Addresses:   addresses(joined.Addresses, link.IPs),
+		Policy:      joined.Policy,
+		ForServices: forServices(record),
+		Attached:    meta.IsStatusConditionTrue(status.Conditions, "Ready"),
+		Healthy:     passesTraffic(meta.FindStatusCondition(status.Conditions, ConditionHealthy)),
 	}
 	if meta.IsStatusConditionFalse(status.Conditions, netpolicy.ConditionPolicyEnforced) {
 		d.PolicyProblem = *meta.FindStatusCondition(status.Conditions, netpolicy.ConditionPolicyEnforced)

@@ -61,6 +61,18 @@ func chooseAddresses(value string, labels map[string]string) (chosen []Address, 
 	return chosen, nil
 }
 
+// ParseSingle reads a value that has at most one address of each IP family, and no range.
+func ParseSingle(value string) (addresses []Address, _ error) {
+	lists, err := parseLists(value)
+	for _, l := range lists {
+		if len(l) > 1 || l[0].From() != l[0].To() {
+			return nil, problem.Errorf("has several addresses of one IP family").Fix("write one address of each family")
+		}
+		addresses = append(addresses, Address{l[0].From(), l[0].bits})
+	}
+	return addresses, err
+}
+
 // parseLists accepts commas, spaces and the JSON list of a Multus annotation. Every replica checks all entries, so that
 // a mistake shows with the first one.
 func parseLists(value string) (lists []list, _ error) {
