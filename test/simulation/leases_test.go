@@ -246,3 +246,8 @@ func keepLeases(s *sim) {
 func (w *simNode) RemoveFormerRoutes(a *types.Attachment, _, _ types.DeviceConfig) error {
 	return w.changeAttached("remove the former routes", a, func(*vf) {})
 }
+
+// AddServiceAddresses fails, because the simulation has no Services. Package serviceaddress has a model of its own.
+func (w *simNode) AddServiceAddresses(*types.Attachment, []netip.Prefix) error {
+	return errors.ErrUnsupported
+}

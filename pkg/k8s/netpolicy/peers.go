@@ -43,6 +43,21 @@ type Namespace struct {
 	Name   string
 	Labels labels.Set
 	Pods   map[netip.Addr]Pod
+	// Services has for the address of a Service all pods that can have it. It counts for each of them, so that a move
+	// changes no rule.
+	Services map[netip.Addr][]Pod
+}
+
+// addresses yields each address with the pods that it counts for.
+func (n Namespace) addresses(yield func(netip.Addr, []Pod) bool) {
+	one := make([]Pod, 1)
+	for addr, pod := range n.Pods {
+		one[0] = pod
+		if !yield(addr, one) {
+			return
+		}
+	}
+	maps.All(n.Services)(yield)
 }
 
 // Networks returns the scope's own network, followed by those of the given networks that its policies also name and
@@ -80,12 +95,12 @@ func (s Scope) Peers(networks map[string]Network) ([]v2alpha1.PolicyPeer, error)
 			if len(keys) == 0 && len(s.named) == 0 {
 				continue
 			}
-			for addr, pod := range namespace.Pods {
+			for addr, pods := range namespace.addresses {
 				alsoUses := func(other string) bool { return other != name && networks[other].Used.Has(addr) }
 				if name != s.network && slices.ContainsFunc(names, alsoUses) {
 					continue
 				}
-				peer := s.matchPod(pod, keys, selectors)
+				peer := s.matchPods(pods, keys, selectors)
 				if n := len(peer.Selectors) + len(peer.Ports); n > 0 {
 					peer.Address = addr.String()
 					peers = append(peers, peer)
@@ -135,18 +150,21 @@ func (s Scope) matchNamespace(namespace Namespace, selectors map[string]*selecto
 	})
 }
 
-func (s Scope) matchPod(pod Pod, keys []string, selectors map[string]*selector) (peer v2alpha1.PolicyPeer) {
+// matchPods takes the number of a named port from the last pod that has the name.
+func (s Scope) matchPods(pods []Pod, keys []string, selectors map[string]*selector) (peer v2alpha1.PolicyPeer) {
 	for _, key := range keys {
-		if selectors[key].pods.Matches(pod.Labels) {
+		if slices.ContainsFunc(pods, func(pod Pod) bool { return selectors[key].pods.Matches(pod.Labels) }) {
 			peer.Selectors = append(peer.Selectors, key)
 		}
 	}
-	for key, number := range pod.Ports {
-		if anyPod, used := s.named[key]; anyPod || (used && len(peer.Selectors) > 0) {
-			if peer.Ports == nil {
-				peer.Ports = NamedPorts{}
+	for _, pod := range pods {
+		for key, number := range pod.Ports {
+			if anyPod, used := s.named[key]; anyPod || (used && len(peer.Selectors) > 0) {
+				if peer.Ports == nil {
+					peer.Ports = NamedPorts{}
+				}
+				peer.Ports[key] = number
 			}
-			peer.Ports[key] = number
 		}
 	}
 	return peer

@@ -13,7 +13,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/dad"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/dhcp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/slaac"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/services"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pod/neighbor"
 )
 
 func ipamParams(s shared, pods *consumers.Checker, metrics *ipam.Metrics) ipam.Params {
@@ -55,4 +57,13 @@ func newAddressSteps(s shared, servers dhcp.Servers, probes dad.Probes, resolver
 		Allocated: ipam.Replacer{Allocator: allocator.Allocator, Resolver: resolver, Governing: s.Usage.Governing},
 	}
 	return []executor.AddressStep{leases, preventer, slaac.Step{Logger: s.Logger, Links: mover}}
+}
+
+func servicesParams(s shared, exec *executor.Executor, mover *links.Mover, probes dad.Probes) services.Params {
+	return services.Params{
+		Logger: s.Logger, Node: s.Config.NodeName, DB: s.Tables.DB, Allocations: s.Tables.Allocations,
+		Annotations: s.Watched.Annotations, NodeAddresses: hostnet.OwnAddresses(s.Logger),
+		Objects: s.API.ServiceAddresses, Executor: exec, Links: mover, Neighbors: neighbor.Asker{Logger: s.Logger},
+		Prober: dad.ServiceProber{Probes: probes, Events: s.Events},
+	}
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/services"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/usage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicecell"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
@@ -47,6 +48,8 @@ var Cell = cell.Module("claim", "Prepares and attaches and releases the devices 
 	cell.Provide(newHost, executorDependencies, newExecutor),
 	// IPAM allocates addresses, DHCP leases them, and probes detect duplicates; see addresses.go.
 	cell.Provide(ipamParams, ipam.NewBackgroundAllocator, newResolver, newDHCPClient, newProber, newAddressSteps),
+	// The addresses of Services move between running pods; see addresses.go too.
+	cell.Provide(servicesParams, services.New),
 	// The journal, the claim's status and the pod's metadata files record the result; see record.go.
 	cell.Provide(newJournal, writerParams, claimstatus.NewWriter, metadataParams, metadata.New, newReports),
 	cell.Invoke(addJobs),
@@ -64,6 +67,7 @@ type API struct {
 	Networks               ipam.Reader
 	Addresses              ipam.Objects
 	PrefixSets             ipam.PrefixSets
+	ServiceAddresses       services.Objects
 	// ListPods lists the node's pods. It retries until the context ends.
 	ListPods func(context.Context) ([]*corev1.Pod, error)
 	// CheckCRDs returns an error while the CRDs are not usable.

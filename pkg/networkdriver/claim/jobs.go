@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/services"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/usage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
@@ -51,6 +52,7 @@ type running struct {
 	Consumers   *consumers.Checker
 	Metadata    *metadata.Files
 	Addresses   *ipam.BackgroundAllocator
+	Services    *services.Keeper
 	Networks    *podtraffic.LiveNetworks
 	Rules       pod.Rules
 	NUMA        *numa.Checker
@@ -79,6 +81,7 @@ func addJobs(jobs *wiring.Jobs, r running) {
 		{Name: "overlaps", Needs: phase.Compared, Run: wiring.Loops(r.reportOverlaps)},
 		{Name: "nri", Needs: phase.Discovered, Run: wiring.Runs(r.connectRuntime)},
 		{Name: "connected", Needs: phase.Discovered, Run: wiring.Loops(r.awaitRuntime)},
+		{Name: "service-addresses", Needs: phase.Serving, Run: wiring.Loops(r.Services.Run)},
 		{Name: "repair-drift", Needs: phase.Restored, Run: wiring.Loops(r.scanForDrift)},
 		// Before that phase, nothing could move a prepared device into its pod. Kubelet can unprepare without the API
 		// server, so this job does not wait for Serving.

@@ -30,6 +30,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claim/services"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/usage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicecell"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/discovery"
@@ -97,6 +98,7 @@ type Agent struct {
 	hostNetNS os.FileInfo
 	networks  *ipam.Client
 	guids     ipam.GUIDBlocks
+	services  *services.Client
 	policyAPI dynamic.Interface
 	metrics   *metrics
 	// firewall probes the kernel when it is first called.
@@ -182,6 +184,10 @@ func build(p Params) (_ *Agent, err error) {
 		return nil, err
 	}
 	a.guids, err = ipam.NewGUIDBlocks(protected, flags.NodeName)
+	if err != nil {
+		return nil, err
+	}
+	a.services, err = services.NewClient(p.Logger, protected)
 	if err != nil {
 		return nil, err
 	}

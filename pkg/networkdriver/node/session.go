@@ -126,7 +126,7 @@ func (a *Agent) give(driver wiring.Driver) given {
 			PriorityClient: p.PriorityClient, PriorityCore: p.PriorityClient.CoreV1(),
 			PriorityClaims: cache.Client(p.PriorityClient.ResourceV1()), ClaimCache: cache,
 			Classes:  admission.NewClasses(p.PriorityClient.ResourceV1()),
-			Networks: a.networks, Addresses: a.networks, PrefixSets: a.networks,
+			Networks: a.networks, Addresses: a.networks, PrefixSets: a.networks, ServiceAddresses: a.services,
 			ListPods: a.Node.ListPods, CheckCRDs: a.CRDs.Check,
 		},
 		PodAPI: pod.API{Networks: a.networks, Policies: a.policyAPI},

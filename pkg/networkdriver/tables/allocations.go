@@ -63,6 +63,8 @@ type DRAAllocation struct {
 	FormerError  string `json:",omitempty"`
 	// Remarks say what is amiss with a device that passes traffic. The journal keeps them.
 	Remarks Remarks `json:",omitempty" yaml:",omitempty"`
+	// ServiceAddresses are those that the device's interface may have beside its own. The journal keeps them.
+	ServiceAddresses types.ServiceAddresses `json:",omitempty" yaml:",omitempty"`
 	// Probe is the result of duplicate address detection while the link is in the pod. A restored row has the conflicts
 	// in its claim's status until the first probe.
 	Probe ProbeResult `json:",omitzero"`

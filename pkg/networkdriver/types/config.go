@@ -24,6 +24,8 @@ type (
 	Numbered          = claimconfig.Numbered
 	PFShare           = claimconfig.PFShare
 	Record            = claimconfig.Record
+	ServiceAddress    = claimconfig.ServiceAddress
+	ServiceAddresses  = claimconfig.ServiceAddresses
 	SourceRouting     = claimconfig.SourceRouting
 	VLANRange         = claimconfig.VLANRange
 )

@@ -363,6 +363,8 @@ func (r *Restorer) restore(c *podClaim, name string, data []byte) (*tables.DRAAl
 		ClaimName:      c.object.Name,
 		PodName:        podName,
 		State:          state,
+		// Package services keeps only those that the pod's kernel confirms.
+		ServiceAddresses: record.ServiceAddresses,
 	}, nil
 }
 

@@ -153,6 +153,7 @@ func withoutAddresses(data string) string {
 	}
 	record.Config.Joined.Addresses = nil
 	record.Config.Joined.Routes = nil
+	record.ServiceAddresses = nil
 	record.Version = types.RecordVersion
 	raw, err := json.Marshal(record)
 	if err != nil {

@@ -175,6 +175,8 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 		Journal: journal,
 		Config:  publicConfig(row).WithLease(nil), // otherwise, every renewal would write the claim
 		Device:  device,
+
+		ServiceAddresses: row.ServiceAddresses,
 	})
 	if err != nil {
 		return deviceStatus{}, fmt.Errorf("encode the record: %w", err)

@@ -23,6 +23,8 @@ import (
 type Interfaces interface {
 	// RemoveAddress removes an address and what depends on it. A missing address is not an error.
 	RemoveAddress(a *types.Attachment, address netip.Prefix) error
+	// AddServiceAddresses adds those of the addresses that the interface lacks. The pod's own connections do not use them.
+	AddServiceAddresses(a *types.Attachment, addresses []netip.Prefix) error
 	// RemoveFormerRoutes removes the routes that only the former configuration has.
 	RemoveFormerRoutes(a *types.Attachment, former, config types.DeviceConfig) error
 	// ApplyLease adds the address and the routes of the configuration's lease, until the lease expires.
@@ -178,13 +180,18 @@ func (e *Executor) changeInterface(ctx context.Context, seen podinterface.Interf
 	if after.Config().Lease() != before.Config().Lease() {
 		after = after.With(func(r *tables.DRAAllocation) { r.Progress.AddressRefused = "" }).With(forgetRenewal)
 	}
-	var changes []change
-	for _, row := range after.Members {
-		changes = append(changes, put(row))
-	}
-	err = errors.Join(err, e.update(changes...))
+	err = errors.Join(err, e.putMembers(after))
 	e.recordLease(after, before.Config().Lease())
 	return err
+}
+
+// putMembers writes the rows of an interface to the table.
+func (e *Executor) putMembers(i podinterface.Interface) error {
+	var changes []change
+	for _, row := range i.Members {
+		changes = append(changes, put(row))
+	}
+	return e.update(changes...)
 }
 
 // FailOver makes a bond bypass those of its members that are among the failed devices, and use the others.

@@ -6,6 +6,7 @@ package executor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"strings"
@@ -25,6 +26,10 @@ import (
 
 func (w *fakeNode) RemoveAddress(_ *types.Attachment, address netip.Prefix) error {
 	return w.enter("remove " + address.String())
+}
+
+func (w *fakeNode) AddServiceAddresses(_ *types.Attachment, addresses []netip.Prefix) error {
+	return w.enter(fmt.Sprint("add ", addresses))
 }
 
 func (w *fakeNode) ApplyLease(a *types.Attachment, config types.DeviceConfig) error {

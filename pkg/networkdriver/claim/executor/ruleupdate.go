@@ -70,11 +70,7 @@ func (e *Executor) UpdateRule(ctx context.Context, rule podtraffic.Rule, seen po
 	if failure == nil {
 		i, failure = e.applyUpdate(rule, i, update)
 	}
-	var changes []change
-	for _, member := range withResult(i, rule.Traits(), failure).Members {
-		changes = append(changes, put(member))
-	}
-	return errors.Join(failure, e.update(changes...))
+	return errors.Join(failure, e.putMembers(withResult(i, rule.Traits(), failure)))
 }
 
 func (e *Executor) fetchRule(ctx context.Context, rule podtraffic.Rule, i podinterface.Interface,

@@ -51,6 +51,9 @@ func describeHolder(row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDri
 	if spec.Namespace != row.ClaimNamespace {
 		return "a pod in another namespace"
 	}
+	if spec.Service != "" {
+		return spec.DescribeOwner()
+	}
 	return fmt.Sprintf("pod %s/%s (claim %s) on node %s", spec.Namespace, spec.Pod.Name, spec.Claim.Name, spec.Node)
 }
 

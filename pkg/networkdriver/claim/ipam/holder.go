@@ -38,6 +38,10 @@ func (al *Allocator) explainHolder(ctx context.Context, row *tables.DRAAllocatio
 	if spec.Namespace != row.ClaimNamespace {
 		return "", false
 	}
+	if spec.Service != "" {
+		return problem.Sprintf("that Service's annotation requests it").
+			Fix("request another address for the pod, because the Service's address is added beside the pod's own"), false
+	}
 	if spec.State == v2alpha1.AddressReleased {
 		return problem.Sprintf("the network's addressReuse reserves it for the next pod of that name").
 			Fix("request another address, or ask an administrator to delete %s %s", v2alpha1.AddressKind, holder.Name), false

@@ -53,6 +53,8 @@ type Entry struct {
 	PodClaim string `json:"podClaim,omitempty"`
 	// Remarks is [tables.DRAAllocation.Remarks].
 	Remarks tables.Remarks `json:"remarks,omitempty"`
+	// ServiceAddresses is [tables.DRAAllocation.ServiceAddresses].
+	ServiceAddresses types.ServiceAddresses `json:"serviceAddresses,omitempty"`
 	// Committed is true from the end of the device's setup until its release
 	// begins. Kubelet does not rely on an uncommitted device, so a restarted agent releases it.
 	Committed bool `json:"settled"`
@@ -119,6 +121,7 @@ func (e *Entry) Row(device types.Device) *tables.DRAAllocation {
 		Request:           e.Request,
 		PodClaim:          e.PodClaim,
 		Remarks:           e.Remarks,
+		ServiceAddresses:  e.ServiceAddresses,
 		IndexBeforeRebind: e.IndexBeforeRebind,
 	}
 }

@@ -231,7 +231,8 @@ func (j *Journal) saveAs(driver, node string, row *tables.DRAAllocation, committ
 		Name: row.DeviceName, ShareID: row.ShareID, Manager: row.Manager, Device: encoded,
 		ClaimNamespace: row.ClaimNamespace, ClaimName: row.ClaimName, ClaimUID: row.ClaimUID,
 		PodName: row.PodName, PodUID: row.PodUID, Request: row.Request, Config: row.Config, PodClaim: row.PodClaim,
-		Remarks: row.Remarks, IndexBeforeRebind: row.IndexBeforeRebind, Committed: committed,
+		Remarks: row.Remarks, ServiceAddresses: row.ServiceAddresses,
+		IndexBeforeRebind: row.IndexBeforeRebind, Committed: committed,
 	}
 	data, err := json.Marshal(e)
 	if err == nil && len(data) > maxSize {

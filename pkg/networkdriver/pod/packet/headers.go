@@ -49,6 +49,13 @@ func NDP(from, group netip.Addr, message []byte) (to net.HardwareAddr, packet []
 	return append(net.HardwareAddr{0x33, 0x33}, group.AsSlice()[12:]...), packet
 }
 
+// SolicitedNodes returns the multicast group in which the owner of an IPv6 address listens for solicitations.
+func SolicitedNodes(addr netip.Addr) netip.Addr {
+	group := [16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff}
+	copy(group[13:], addr.AsSlice()[13:])
+	return netip.AddrFrom16(group)
+}
+
 func uint16s(values ...uint16) (bytes []byte) {
 	for _, v := range values {
 		bytes = binary.BigEndian.AppendUint16(bytes, v)

@@ -113,3 +113,5 @@ type rdmaFiles struct{}
 
 func (rdmaFiles) Hold(row, string, types.Exposure) error { return nil }
 func (rdmaFiles) Check(row) error                        { return nil }
+
+func (interfaces) AddServiceAddresses(*types.Attachment, []netip.Prefix) error { return nil }

@@ -233,9 +233,7 @@ func neighbourProbe(addr netip.Addr) question {
 		targetMAC                   = 2
 	)
 	none := netip.IPv6Unspecified()
-	group := [16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff}
-	copy(group[13:], addr.AsSlice()[13:])
-	to, payload := packet.NDP(none, netip.AddrFrom16(group),
+	to, payload := packet.NDP(none, packet.SolicitedNodes(addr),
 		append([]byte{solicitation, 0, 0, 0, 0, 0, 0, 0}, addr.AsSlice()...))
 	return question{
 		etherType: unix.ETH_P_IPV6, to: to, group: to, payload: payload,

@@ -155,7 +155,7 @@ func prefixesOf(i podinterface.Interface) []netip.Prefix {
 	if i.Config().KeepAddresses && i.Link() != nil {
 		texts = append(texts, i.Link().IPs...)
 	}
-	return parse(texts)
+	return append(parse(texts), i.Stored().ServiceAddresses.Prefixes()...)
 }
 
 func parse(texts []string) (prefixes []netip.Prefix) {

@@ -335,6 +335,9 @@ func (e *Enforcer) inputOf(netns string, i podinterface.Interface) (in input, _ 
 		Name: TableName(i), Interface: i.Name(), Addresses: addressesOf(i), InVRF: row.Config.LinkSettings().VRF.Name != "",
 		CheckSource: in.mode == v2alpha1.PolicyStrict, Routers: linkLocalRouters(i.Config()), UsesDHCP: i.Config().UsesDHCP(),
 	}
+	for _, address := range row.ServiceAddresses.Prefixes() { // They have no former pod, so they need no clearance.
+		in.table.Addresses = append(in.table.Addresses, address.Addr())
+	}
 	if i.IsBond() {
 		for _, member := range i.Members {
 			in.table.Members = append(in.table.Members, member.Config.LinkName())
