@@ -83,8 +83,11 @@ func summary(o *v2alpha1.CiliumNetworkDriverAddress) *address {
 	return a
 }
 
-// inUse reports whether a device or a migrated guest has the address.
+// inUse reports whether a device, a migrated guest or a Service has the address.
 func (a *address) inUse() bool { return a.released.IsZero() }
+
+// isUsedByClaim is false for the address of a Service, which has no claim and no node.
+func (a *address) isUsedByClaim() bool { return a.inUse() && a.claimUID != "" }
 
 // secondNode returns the node of the address's second user, or "".
 func (a *address) secondNode() string {
@@ -237,7 +240,7 @@ func (l *addressIndex) usedByNode(network string) (map[string][]netip.Addr, bool
 	ready := l.ready()
 	used := map[string][]netip.Addr{}
 	for a := range l.ofNetwork(network) {
-		if a.inUse() {
+		if a.isUsedByClaim() {
 			used[a.node] = append(used[a.node], a.addr)
 		}
 	}
@@ -266,7 +269,7 @@ func (l *addressIndex) put(name string, a *address) {
 		}
 		drop(l.byNode, before.node, name)
 		drop(l.byNode, before.secondNode(), name)
-		if claims := l.claims[before.network]; before.inUse() {
+		if claims := l.claims[before.network]; before.isUsedByClaim() {
 			claims[before.claimUID]--
 			if claims[before.claimUID] == 0 {
 				drop(l.claims, before.network, before.claimUID)
@@ -284,7 +287,7 @@ func (l *addressIndex) put(name string, a *address) {
 	if a.shared != nil {
 		into(l.byNode, a.secondNode())[name] = a
 	}
-	if a.inUse() {
+	if a.isUsedByClaim() {
 		into(l.claims, a.network)[a.claimUID]++
 	}
 	l.notify(a)

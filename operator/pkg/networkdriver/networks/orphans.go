@@ -12,10 +12,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/gonenode"
 )
 
 // stripNode is a cache transform that keeps only the Node fields that networks, prefixes and ranges read.
@@ -55,7 +56,7 @@ func (r *orphanReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 		return reconcile.Result{RequeueAfter: countDelay}, nil
 	}
 	used := r.index.usedOn(request.Name)
-	why, err := goneNode(ctx, r.client, request.Name)
+	why, err := gonenode.Why(ctx, r.client, request.Name)
 	if err != nil {
 		return reconcile.Result{}, err
 	}
@@ -67,7 +68,7 @@ func (r *orphanReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 		return reconcile.Result{RequeueAfter: left}, nil
 	}
 	// Confirm with the API server, because the cache may be stale and a release cannot be undone.
-	why, err = goneNode(ctx, r.live, request.Name)
+	why, err = gonenode.Why(ctx, r.live, request.Name)
 	if err != nil || why == "" {
 		r.seen(request.Name, false)
 		return reconcile.Result{}, err
@@ -100,22 +101,4 @@ func (r *orphanReconciler) seen(node string, gone bool) time.Time {
 		r.since[node] = time.Now()
 	}
 	return r.since[node]
-}
-
-// goneNode returns the reason why a node can no longer use addresses, or "" if it still can.
-func goneNode(ctx context.Context, reader client.Reader, name string) (string, error) {
-	node := &corev1.Node{}
-	err := reader.Get(ctx, client.ObjectKey{Name: name}, node)
-	switch {
-	case apierrors.IsNotFound(err):
-		return "the Node is deleted", nil
-	case err != nil:
-		return "", err
-	}
-	for _, taint := range node.Spec.Taints {
-		if taint.Key == corev1.TaintNodeOutOfService {
-			return "the Node is tainted " + corev1.TaintNodeOutOfService, nil
-		}
-	}
-	return "", nil
 }

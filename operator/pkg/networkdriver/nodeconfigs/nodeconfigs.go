@@ -24,6 +24,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/networks/addresscheck"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/announcement"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/serviceaddress"
 )
 
 // NodeConfig is a CiliumNetworkDriverNodeConfig.
@@ -158,7 +159,8 @@ func (n *NodeConfig) Trim() error {
 		CreationTimestamp: n.CreationTimestamp, DeletionTimestamp: n.DeletionTimestamp,
 		Labels: only(n.Labels, v2alpha1.LabelManagedBy),
 		Annotations: only(n.Annotations, append(announcement.Annotations(), v2alpha1.AnnotationClusterConfig,
-			v2alpha1.AnnotationForNetworks, addresscheck.DuplicatesAnnotation, clusterranges.Annotation)...),
+			v2alpha1.AnnotationForNetworks, addresscheck.DuplicatesAnnotation, clusterranges.Annotation,
+			serviceaddress.NodeAnnotation)...),
 	}
 	return nil
 }

@@ -116,6 +116,8 @@ func (p params) setup(_ context.Context, mgr manager.Manager) error {
 		Watches(newPolicy(), pass).
 		Watches(&v2alpha1.CiliumNetworkDriverPeerSet{}, pass).
 		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, pass, builder.WithPredicates(networkChanged)).
+		Watches(&v2alpha1.CiliumNetworkDriverAddress{}, pass,
+			builder.WithPredicates(predicate.Funcs{UpdateFunc: serviceChanged})).
 		Watches(&corev1.Namespace{}, pass).
 		Watches(&corev1.Pod{}, pass, builder.WithPredicates(withClaims, podChanged)).
 		Watches(&resourceapi.ResourceClaim{}, pass, builder.WithPredicates(claimChanged)).

@@ -166,6 +166,7 @@ func (c *controller) keepOwners(wanted, recorded owners, listed sets.Set[address
 // addPeers adds the sets for each network on which a namespace has a pod.
 func (p plan) addPeers(in *cluster, recorded owners) {
 	networks, holders := in.candidates(recorded)
+	in.addServices(networks, holders, recorded)
 	latest := map[address]*peerSet{}
 	for namespace, policies := range in.policies {
 		filtered := sets.New[string]()

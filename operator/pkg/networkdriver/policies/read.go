@@ -30,6 +30,8 @@ type cluster struct {
 	// members are keyed by namespace.
 	members map[string][]member
 	stored  map[string]*v2alpha1.CiliumNetworkDriverPeerSet
+	// services has the addresses of Services. The cache holds no others.
+	services []v2alpha1.CiliumNetworkDriverAddress
 }
 
 // admits reports whether the network selects the namespace, or still has one of its pods.
@@ -79,9 +81,10 @@ func (r *reader) read(ctx context.Context) (*cluster, error) {
 		networks   v2alpha1.CiliumNetworkDriverNetworkList
 		peerSets   v2alpha1.CiliumNetworkDriverPeerSetList
 		namespaces corev1.NamespaceList
+		services   v2alpha1.CiliumNetworkDriverAddressList
 	)
 	policies.SetGroupVersionKind(netpolicy.Kind.GroupVersion().WithKind(netpolicy.Kind.Kind + "List"))
-	for _, list := range []client.ObjectList{&policies, &networks, &peerSets, &namespaces} {
+	for _, list := range []client.ObjectList{&policies, &networks, &peerSets, &namespaces, &services} {
 		if err := r.cache.List(ctx, list, client.UnsafeDisableDeepCopy); err != nil {
 			return nil, err
 		}
@@ -89,7 +92,7 @@ func (r *reader) read(ctx context.Context) (*cluster, error) {
 	c := &cluster{
 		policies: map[string][]*netpolicy.Policy{}, objects: map[*netpolicy.Policy]*unstructured.Unstructured{},
 		labels: map[string]labels.Set{}, networks: map[string]*v2alpha1.CiliumNetworkDriverNetwork{},
-		members: map[string][]member{}, stored: map[string]*v2alpha1.CiliumNetworkDriverPeerSet{},
+		members: map[string][]member{}, stored: map[string]*v2alpha1.CiliumNetworkDriverPeerSet{}, services: services.Items,
 	}
 	former := *r
 	r.policies = parsed[*netpolicy.Policy]{}

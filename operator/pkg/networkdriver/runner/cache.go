@@ -13,6 +13,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/discovery"
@@ -57,9 +58,17 @@ func addRemainingKinds(scheme *runtime.Scheme) error {
 }
 
 func cacheOptions(scheme *runtime.Scheme, components []Component) (cache.Options, error) {
+	ofServices, err := labels.Parse(v2alpha1.LabelService)
+	if err != nil {
+		return cache.Options{}, err
+	}
 	options := cache.Options{
 		DefaultTransform: cache.TransformStripManagedFields(),
-		ByObject:         map[client.Object]cache.ByObject{&nodeconfigs.NodeConfig{}: {Transform: nodeconfigs.Transform}},
+		ByObject: map[client.Object]cache.ByObject{
+			&nodeconfigs.NodeConfig{}: {Transform: nodeconfigs.Transform},
+			// Package networks has an index of all addresses, which needs less memory.
+			&v2alpha1.CiliumNetworkDriverAddress{}: {Label: ofServices},
+		},
 	}
 	owners := map[schema.GroupVersionKind]string{}
 	var claimParts claimcache.Parts

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
@@ -55,7 +56,8 @@ func TestAPIServices(t *testing.T) {
 		return apitest.RunControllers(t, p.Operator, p.RESTConfig, func(m *runner.Manager) {
 			p.Controllers = m
 			p.Config = Config{NetworkDriverServices: true}
-			register(p)
+			p.Metrics = prometheus.NewRegistry()
+			require.NoError(t, register(p))
 		})
 	}
 	stop := start()

@@ -29,6 +29,7 @@ import (
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/fairqueue"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/serviceaddress"
 )
 
 const (
@@ -56,6 +57,7 @@ var errStaleCache = errors.New("the cache does not have the latest EndpointSlice
 type controller struct {
 	log              *slog.Logger
 	client           kubernetes.Interface
+	addresses        addressKeeper
 	events           record.EventRecorder
 	services, slices cache.SharedIndexInformer
 	queue            workqueue.TypedRateLimitingInterface[cache.ObjectName]
@@ -75,13 +77,13 @@ type runningWatch struct {
 	stop context.CancelFunc
 }
 
-// runController maintains EndpointSlices until ctx is canceled.
-func runController(ctx context.Context, log *slog.Logger, client kubernetes.Interface) error {
-	broadcaster := record.NewBroadcaster()
+// runController maintains EndpointSlices and addresses until ctx is canceled.
+func runController(ctx context.Context, log *slog.Logger, client kubernetes.Interface, addresses addressKeeper) error {
+	broadcaster := record.NewBroadcaster(record.WithCorrelatorOptions(record.CorrelatorOptions{SpamKeyFunc: spamKey}))
 	defer broadcaster.Shutdown()
 	broadcaster.StartRecordingToSink(&coreclient.EventSinkImpl{Interface: client.CoreV1().Events(metav1.NamespaceAll)})
 	c := &controller{
-		log: log, client: client, namespaces: map[string]runningWatch{},
+		log: log, client: client, addresses: addresses, namespaces: map[string]runningWatch{},
 		staleSince: map[cache.ObjectName]time.Time{},
 		events:     broadcaster.NewRecorder(scheme.Scheme, corev1.EventSource{Component: "cilium-operator"}),
 		services:   coreinformers.NewServiceInformer(client, metav1.NamespaceAll, 0, nil),
@@ -96,6 +98,9 @@ func runController(ctx context.Context, log *slog.Logger, client kubernetes.Inte
 	defer c.running.Wait()
 	defer c.queue.ShutDown()
 	if err := c.addHandlers(); err != nil {
+		return err
+	}
+	if err := addresses.Watch(ctx, c.queue.Add); err != nil && ctx.Err() == nil {
 		return err
 	}
 	c.running.Go(panics.Guard(func() { c.services.RunWithContext(ctx) }))
@@ -163,14 +168,15 @@ func (c *controller) work(ctx context.Context) {
 		case errors.Is(err, errStaleCache):
 			c.queue.AddAfter(name, firstRetry) // Each change of a pod would double a backoff.
 		default:
-			c.log.Warn("Cannot update the EndpointSlices of a Service; retrying", "service", name, "error", err)
+			c.log.Warn("Cannot update the EndpointSlices or the address of a Service; retrying", "service", name, "error", err)
 			c.queue.AddRateLimited(name)
 		}
 		c.queue.Done(name)
 	}
 }
 
-// sync brings the EndpointSlices of one Service up to date.
+// sync brings the addresses and the EndpointSlices of one Service up to date. An invalid Service keeps its addresses
+// where they are, so that a typo takes nothing from its clients.
 func (c *controller) sync(ctx context.Context, name cache.ObjectName) error {
 	slices := indexed[*discoveryv1.EndpointSlice](c.slices, byService, name.String())
 	obj, _, err := c.services.GetStore().GetByKey(name.String())
@@ -179,17 +185,28 @@ func (c *controller) sync(ctx context.Context, name cache.ObjectName) error {
 	}
 	service, exists := obj.(*corev1.Service)
 	if !exists || !isAnnotated(service) {
-		return c.remove(ctx, name, slices)
+		return errors.Join(c.releaseAddress(ctx, name), c.remove(ctx, name, slices))
 	}
 	t, err := targetOf(service)
 	if err != nil {
 		c.warnWhileItHolds(service, reasonInvalidService, "The Service gets no endpoints: "+err.Error())
+		if service.Annotations[serviceaddress.Annotation] == "" {
+			return errors.Join(c.releaseAddress(ctx, name), c.remove(ctx, name, slices))
+		}
 		return c.remove(ctx, name, slices)
 	}
 	watch, err := c.watch(ctx, name, t)
 	if err != nil || !watch.synced() {
 		return err // The watch queues the Service when its caches are filled.
 	}
+	addressErr := c.syncAddress(ctx, service, t, watch) // Clients wait for a move, so it comes first.
+	return errors.Join(addressErr, c.syncSlices(service, t, watch, slices))
+}
+
+func (c *controller) syncSlices(service *corev1.Service, t target, watch *namespaceWatch,
+	slices []*discoveryv1.EndpointSlice,
+) error {
+	name := cache.MetaObjectToName(service)
 	if c.awaitsCache(service, slices) {
 		return errStaleCache
 	}
@@ -197,7 +214,7 @@ func (c *controller) sync(ctx context.Context, name cache.ObjectName) error {
 		c.warnWhileItHolds(service, reasonForeignSlices, "DNS also returns the addresses in EndpointSlice "+foreign+
 			", which the driver does not manage; if a removed selector left it, recreate the Service")
 	}
-	err = c.reconciler.Reconcile(logr.Discard(), service, c.endpoints(service, t, watch), slices, time.Time{})
+	err := c.reconciler.Reconcile(logr.Discard(), service, c.endpoints(service, t, watch), slices, time.Time{})
 	if err != nil {
 		c.events.Event(service, corev1.EventTypeWarning, reasonWriteFailed, err.Error())
 	}

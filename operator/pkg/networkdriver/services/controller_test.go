@@ -73,7 +73,9 @@ func inVirtualTime(t *testing.T, test func(*testing.T, *fake.Clientset)) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newClient()
 		done := make(chan error)
-		go func() { done <- runController(t.Context(), slog.New(slog.DiscardHandler), slowClient{client}) }()
+		go func() {
+			done <- runController(t.Context(), slog.New(slog.DiscardHandler), slowClient{client}, noAddresses{})
+		}()
 		t.Cleanup(func() { assert.NoError(t, <-done) })
 		synctest.Wait()
 		test(t, client)

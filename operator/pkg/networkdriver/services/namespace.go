@@ -19,6 +19,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/services/addresses"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 )
@@ -151,12 +152,26 @@ func (w *namespaceWatch) selected(selector labels.Selector) []*corev1.Pod {
 	return pods
 }
 
+// podsWithDevices returns all pods that have a device, whether or not a Service selects them.
+func (w *namespaceWatch) podsWithDevices() (pods []addresses.Pod) {
+	for _, pod := range w.selected(labels.Everything()) {
+		if devices := w.allDevices(pod); len(devices) > 0 {
+			pods = append(pods, addresses.Pod{Pod: pod, Devices: devices})
+		}
+	}
+	return pods
+}
+
 // devices returns the pod's devices on a network.
 func (w *namespaceWatch) devices(pod *corev1.Pod, network string) []claimdevices.Device {
+	return slices.DeleteFunc(w.allDevices(pod), func(d claimdevices.Device) bool { return d.Network != network })
+}
+
+func (w *namespaceWatch) allDevices(pod *corev1.Pod) []claimdevices.Device {
 	var devices []claimdevices.Device
 	for _, c := range indexed[*claim](w.claims, byPodUID, string(pod.UID)) {
 		for _, d := range c.devices {
-			if d.Pod == pod.UID && d.Network == network {
+			if d.Pod == pod.UID {
 				devices = append(devices, d)
 			}
 		}
@@ -194,6 +209,7 @@ func stripPod(obj any) (any, error) {
 		Status: corev1.PodStatus{Phase: pod.Status.Phase},
 	}
 	stripped.Labels = pod.Labels
+	stripped.CreationTimestamp = pod.CreationTimestamp
 	stripped.DeletionTimestamp = pod.DeletionTimestamp
 	for _, c := range pod.Status.Conditions {
 		if c.Type == corev1.PodReady {

@@ -4,9 +4,14 @@
 package services
 
 import (
+	"context"
+
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/cache"
+
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/services/addresses"
 )
 
 func newService(namespace, name, network, selector string) *corev1.Service {
@@ -43,4 +48,13 @@ func newClaim(pod *corev1.Pod) *resourceapi.ResourceClaim {
 			Name: "net", Exactly: &resourceapi.ExactDeviceRequest{DeviceClassName: "vf"},
 		}}}},
 	}
+}
+
+// noAddresses is for Services that request no address.
+type noAddresses struct{}
+
+func (noAddresses) Watch(context.Context, func(cache.ObjectName)) error { return nil }
+
+func (noAddresses) Sync(context.Context, cache.ObjectName, addresses.Service) (addresses.Result, error) {
+	return addresses.Result{}, nil
 }

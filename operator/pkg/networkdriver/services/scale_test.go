@@ -80,7 +80,7 @@ func startScaleCluster(tb testing.TB, services, pods int) *scaleCluster {
 	})
 	ctx, cancel := context.WithCancel(tb.Context())
 	done := make(chan error)
-	go func() { done <- runController(ctx, slog.New(slog.DiscardHandler), c.client) }()
+	go func() { done <- runController(ctx, slog.New(slog.DiscardHandler), c.client, noAddresses{}) }()
 	tb.Cleanup(func() {
 		cancel()
 		require.NoError(tb, <-done)

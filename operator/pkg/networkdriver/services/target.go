@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/cilium/networkdriver/pkg/k8s/networks/serviceaddress"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -31,13 +32,15 @@ type target struct {
 func isAnnotated(service *corev1.Service) bool {
 	_, hasNetwork := service.Annotations[networkAnnotation]
 	_, hasSelector := service.Annotations[selectorAnnotation]
-	return hasNetwork || hasSelector
+	_, hasAddress := service.Annotations[serviceaddress.Annotation]
+	return hasNetwork || hasSelector || hasAddress
 }
 
 // targetOf validates an annotated Service.
 func targetOf(service *corev1.Service) (target, error) {
 	if service.Spec.ClusterIP != corev1.ClusterIPNone {
-		return target{}, errors.New("a second network has no virtual IPs; recreate the Service with clusterIP: None")
+		return target{}, fmt.Errorf("a second network has no load balancer; recreate the Service with clusterIP: None, "+
+			"and request one address for its clients with the annotation %s", serviceaddress.Annotation)
 	}
 	if len(service.Spec.Selector) > 0 {
 		return target{}, fmt.Errorf("spec.selector makes Kubernetes publish the pods' primary addresses; recreate "+

@@ -91,14 +91,67 @@ spec:
     expression: variables.before.filter(n, n != variables.node)
   validations:
   {{- include "network-driver.agentBound" . }}
+  - expression: '[object, oldObject].all(o, o == null || !has(o.spec.service))'
+    message: "spec.service: only the operator allocates and releases the address of a Service"
   # An agent may take over a Released address, and add or remove its own node. The CRD keeps the other user unchanged.
   - expression: >-
-      variables.node == '' || variables.after.filter(n, n != variables.node) == variables.others &&
+      variables.node == '' || has(variables.present.spec.service) || variables.after.filter(n, n != variables.node) == variables.others &&
       (variables.node in variables.before + variables.after || variables.present.spec.node == variables.node) &&
       (variables.others.size() == 0 || object.metadata.?labels == oldObject.metadata.?labels &&
       object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences &&
       object.metadata.?finalizers == oldObject.metadata.?finalizers)
     messageExpression: '"spec.node: the agent of node " + variables.node + " may not write " + (request.kind.kind.endsWith("Address") ? "an address" : "the prefixes") + " of node " + variables.present.spec.node'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-service-addresses
+  labels:
+    {{- $labels | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [cilium.io]
+      apiVersions: ["*"]
+      operations: [UPDATE]
+      resources: [ciliumnetworkdriveraddresses/status]
+  {{- include "network-driver.agentCondition" . }}
+  variables:
+  {{- include "network-driver.agentNode" . }}
+  - name: before
+    expression: oldObject.?status.orValue({})
+  - name: after
+    expression: object.?status.orValue({})
+  - name: holder
+    expression: variables.before.?holder.?node.orValue('')
+  - name: isHolder
+    expression: variables.holder == variables.node
+  - name: isStandby
+    expression: variables.before.?standby.?node.orValue('') == variables.node
+  - name: takes
+    expression: variables.isStandby && variables.after.?holder == variables.before.?standby && !has(variables.after.standby)
+  # The fields that the request may change. A holder may also remove itself.
+  - name: allowed
+    expression: >-
+      ['formerNodes'] + (variables.isHolder || variables.isStandby ? ['handshake', 'obstacle'] : []) +
+      (variables.isHolder ? ['term'] : []) + (variables.isHolder && !has(variables.after.holder) ? ['holder'] : []) +
+      (variables.takes ? ['holder', 'standby', 'term', 'leaveReason', 'unreportedMove'] : [])
+  validations:
+  {{- include "network-driver.agentBound" . }}
+  - expression: >-
+      variables.node == '' || [variables.before, variables.after].all(status, status.all(field,
+        field in variables.allowed || variables.before[?field] == variables.after[?field]))
+    messageExpression: '"status: the agent of node " + variables.node + " may only give a Service''s address up as its holder, or take it as its standby"'
+  - expression: >-
+      variables.after.?term.orValue(0) >= variables.before.?term.orValue(0) + (variables.takes ? 1 : 0)
+    message: "status.term: must grow with each new holder"
+  - expression: >-
+      variables.node == '' ||
+      variables.before.?formerNodes.orValue([]).all(n, n == variables.node || n in variables.after.?formerNodes.orValue([])) &&
+      variables.after.?formerNodes.orValue([]).all(n,
+        n in variables.before.?formerNodes.orValue([]) || variables.takes && n == variables.holder)
+    messageExpression: '"status.formerNodes: the agent of node " + variables.node + " may only remove its own node, or add that of the holder which it replaces"'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -140,7 +193,7 @@ spec:
       variables.newDevices.filter(d, !(d.driver in {{ include "network-driver.celDriverNames" . }})) ==
       variables.oldDevices.filter(d, !(d.driver in {{ include "network-driver.celDriverNames" . }}))
     message: 'status.devices: the network driver''s agent may change entries of these drivers only: {{ join ", " .Values.driverNames }}'
-{{- range $name := list "resourceslices" "nodes" "addresses" "resourceclaims" }}
+{{- range $name := list "resourceslices" "nodes" "addresses" "service-addresses" "resourceclaims" }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

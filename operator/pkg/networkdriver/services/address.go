@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of the Cilium Network Driver
+
+package services
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/tools/cache"
+
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/services/addresses"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/serviceaddress"
+)
+
+const (
+	reasonAddressMoved   = "AddressMoved"
+	reasonAddressRefused = "AddressRefused"
+)
+
+// addressKeeper keeps the addresses of Services. [addresses.Controller] implements it.
+type addressKeeper interface {
+	Watch(ctx context.Context, changed func(cache.ObjectName)) error
+	Sync(ctx context.Context, name cache.ObjectName, service addresses.Service) (addresses.Result, error)
+}
+
+// syncAddress brings the Service's own addresses up to date, and reports on them.
+func (c *controller) syncAddress(ctx context.Context, service *corev1.Service, t target, watch *namespaceWatch) error {
+	name := cache.MetaObjectToName(service)
+	result, err := c.addresses.Sync(ctx, name, addresses.Service{
+		Requested: service.Annotations[serviceaddress.Annotation], Network: t.network, Selector: t.selector,
+		Pods: watch.podsWithDevices,
+	})
+	for _, move := range result.Moves {
+		c.events.Event(service, corev1.EventTypeNormal, reasonAddressMoved, move)
+	}
+	if result.Warning != "" {
+		c.warnWhileItHolds(service, reasonAddressRefused, result.Warning)
+	}
+	c.syncAgain(name, result.Again)
+	return err
+}
+
+// releaseAddress frees the addresses of a Service that is deleted, or has lost its annotations.
+func (c *controller) releaseAddress(ctx context.Context, name cache.ObjectName) error {
+	result, err := c.addresses.Sync(ctx, name, addresses.Service{})
+	c.syncAgain(name, result.Again)
+	return err
+}
+
+func (c *controller) syncAgain(name cache.ObjectName, at time.Time) {
+	if !at.IsZero() {
+		c.queue.AddAfter(name, time.Until(at))
+	}
+}
+
+// spamKey gives each reason its own rate limit for events, and each move too. A standing warning would otherwise use
+// up the limit of its Service.
+func spamKey(event *corev1.Event) string {
+	key := []string{string(event.InvolvedObject.UID), event.Reason}
+	if event.Reason == reasonAddressMoved {
+		key = append(key, event.Message)
+	}
+	return strings.Join(key, " ")
+}
