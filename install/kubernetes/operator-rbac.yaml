@@ -173,6 +173,13 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch, create, update, delete]
+# The operator allocates the address of a Service, and names the pod that may take it.
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriveraddresses]
+  verbs: [get, create]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriveraddresses/status]
+  verbs: [update]
 # Some clusters require this permission to make a Service the owner of an EndpointSlice.
 - apiGroups: [""]
   resources: [services/finalizers]

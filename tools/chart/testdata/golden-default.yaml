@@ -174,7 +174,11 @@ rules:
 # The agent creates and deletes its devices' addresses. It releases and reuses retained addresses by updating them.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriveraddresses]
-  verbs: [get, list, create, update, delete]
+  verbs: [get, list, watch, create, update, delete]
+# The agent watches the address of a Service by name, and writes its status to take it or to give it up.
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriveraddresses/status]
+  verbs: [update]
 # The agent reads its node's prefixes, and requests those of its PFs and parents. Only the operator assigns them.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriverprefixsets]
@@ -344,6 +348,13 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch, create, update, delete]
+# The operator allocates the address of a Service, and names the pod that may take it.
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriveraddresses]
+  verbs: [get, create]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriveraddresses/status]
+  verbs: [update]
 # Some clusters require this permission to make a Service the owner of an EndpointSlice.
 - apiGroups: [""]
   resources: [services/finalizers]
@@ -1157,14 +1168,79 @@ spec:
   validations:
   - expression: variables.node != ''
     message: the network driver's agent has to use a token that is bound to its node
+  - expression: '[object, oldObject].all(o, o == null || !has(o.spec.service))'
+    message: "spec.service: only the operator allocates and releases the address of a Service"
   # An agent may take over a Released address, and add or remove its own node. The CRD keeps the other user unchanged.
   - expression: >-
-      variables.node == '' || variables.after.filter(n, n != variables.node) == variables.others &&
+      variables.node == '' || has(variables.present.spec.service) || variables.after.filter(n, n != variables.node) == variables.others &&
       (variables.node in variables.before + variables.after || variables.present.spec.node == variables.node) &&
       (variables.others.size() == 0 || object.metadata.?labels == oldObject.metadata.?labels &&
       object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences &&
       object.metadata.?finalizers == oldObject.metadata.?finalizers)
     messageExpression: '"spec.node: the agent of node " + variables.node + " may not write " + (request.kind.kind.endsWith("Address") ? "an address" : "the prefixes") + " of node " + variables.present.spec.node'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-service-addresses
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.14.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
+    app.kubernetes.io/component: agent
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [cilium.io]
+      apiVersions: ["*"]
+      operations: [UPDATE]
+      resources: [ciliumnetworkdriveraddresses/status]
+  matchConditions:
+  - name: is-agent
+    expression: request.userInfo.username == 'system:serviceaccount:kube-system:cilium-network-driver'
+  variables:
+  - name: node
+    expression: request.userInfo.extra[?'authentication.kubernetes.io/node-name'][0].orValue('')
+  - name: present
+    expression: 'request.operation == "DELETE" ? oldObject : object'
+  - name: before
+    expression: oldObject.?status.orValue({})
+  - name: after
+    expression: object.?status.orValue({})
+  - name: holder
+    expression: variables.before.?holder.?node.orValue('')
+  - name: isHolder
+    expression: variables.holder == variables.node
+  - name: isStandby
+    expression: variables.before.?standby.?node.orValue('') == variables.node
+  - name: takes
+    expression: variables.isStandby && variables.after.?holder == variables.before.?standby && !has(variables.after.standby)
+  # The fields that the request may change. A holder may also remove itself.
+  - name: allowed
+    expression: >-
+      ['formerNodes'] + (variables.isHolder || variables.isStandby ? ['handshake', 'obstacle'] : []) +
+      (variables.isHolder ? ['term'] : []) + (variables.isHolder && !has(variables.after.holder) ? ['holder'] : []) +
+      (variables.takes ? ['holder', 'standby', 'term', 'leaveReason', 'unreportedMove'] : [])
+  validations:
+  - expression: variables.node != ''
+    message: the network driver's agent has to use a token that is bound to its node
+  - expression: >-
+      variables.node == '' || [variables.before, variables.after].all(status, status.all(field,
+        field in variables.allowed || variables.before[?field] == variables.after[?field]))
+    messageExpression: '"status: the agent of node " + variables.node + " may only give a Service''s address up as its holder, or take it as its standby"'
+  - expression: >-
+      variables.after.?term.orValue(0) >= variables.before.?term.orValue(0) + (variables.takes ? 1 : 0)
+    message: "status.term: must grow with each new holder"
+  - expression: >-
+      variables.node == '' ||
+      variables.before.?formerNodes.orValue([]).all(n, n == variables.node || n in variables.after.?formerNodes.orValue([])) &&
+      variables.after.?formerNodes.orValue([]).all(n,
+        n in variables.before.?formerNodes.orValue([]) || variables.takes && n == variables.holder)
+    messageExpression: '"status.formerNodes: the agent of node " + variables.node + " may only remove its own node, or add that of the holder which it replaces"'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -2186,6 +2262,22 @@ metadata:
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-service-addresses
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.14.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.14.0-dev
+    app.kubernetes.io/component: agent
+spec:
+  policyName: cilium-network-driver-service-addresses
   validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -95,7 +95,11 @@ rules:
 # The agent creates and deletes its devices' addresses. It releases and reuses retained addresses by updating them.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriveraddresses]
-  verbs: [get, list, create, update, delete]
+  verbs: [get, list, watch, create, update, delete]
+# The agent watches the address of a Service by name, and writes its status to take it or to give it up.
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriveraddresses/status]
+  verbs: [update]
 # The agent reads its node's prefixes, and requests those of its PFs and parents. Only the operator assigns them.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriverprefixsets]
