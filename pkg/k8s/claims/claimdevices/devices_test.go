@@ -35,7 +35,8 @@ func TestReleasedRecord(t *testing.T) {
 		Pod: "7b2f6c0d-3e41-4f8a-b5c9-1a2d3e4f5a6b", Request: "net", Pool: "node1/vfs", Network: "storage",
 		Interface: "net1", MAC: "02:00:00:00:00:01", PCIAddress: "0000:03:00.1", Attached: true, Healthy: true,
 		// The allocated IPv4 address hides the one that the pod added.
-		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.4"), netip.MustParseAddr("2001:db8::4")},
+		Addresses:   []netip.Addr{netip.MustParseAddr("192.0.2.4"), netip.MustParseAddr("2001:db8::4")},
+		ForServices: ForServices{Own: []netip.Prefix{netip.MustParsePrefix("192.0.2.4/24")}},
 	}}, Of(claim))
 }
 
