@@ -33,7 +33,7 @@ CILIUMNODE := install/kubernetes/ciliumnode-crd.yaml
 # CRD_LABEL keeps Cilium's operator from replacing the CRDs; see pkg/k8s/crdschema.
 CRD_LABEL := io.cilium.k8s.crd.schema.version: 999.0.0
 # GENERATED are the paths that make generate writes to.
-GENERATED := api $(CHART)/files Documentation/reference/api.md Documentation/reference/reference.md
+GENERATED := api $(CHART)/files Documentation/reference/api.md Documentation/reference/claim-parameters.md
 # The image tag defaults to the chart's appVersion.
 IMAGE_TAG ?= $(shell sed -n 's/^appVersion: //p' $(CHART)/Chart.yaml)
 IMAGE_ARCHS ?= amd64 arm64
@@ -267,7 +267,7 @@ generate: bin/controller-gen bin/crd-ref-docs ## Generate deepcopy functions, CR
 	bin/crd-ref-docs --config api/docs/config.yaml --templates-dir api/docs/templates --renderer markdown \
 		--source-path api/v2alpha1 --output-path Documentation/reference/api.md --log-level ERROR
 	cd tools && $(GO) run -buildvcs=false ./claimparams ../$(CHART)/files/claim-parameters.json \
-		../Documentation/reference/reference.md
+		../Documentation/reference/claim-parameters.md
 	$(if $(wildcard $(CILIUMNODE)),cp $(CILIUMNODE) $(CHART)/files/)
 
 # Fail if make generate changes a file. The check compares with a copy and not with git, so it also works with

@@ -3,7 +3,7 @@
 
 # Adapt: gpu.example.com to the DeviceClass of your GPU driver.
 #
-# Eight GPUs, each with the NIC below its PCIe root, on the rails of Documentation/devices/gpus-rdma.md.
+# Eight GPUs, each with the NIC below its PCIe root, on the rails of Documentation/guides/rdma-and-gpus.md.
 # Each rail has a class, and the NICs come first, so that the scheduler finds a missing NIC before it tries
 # combinations of GPUs.
 apiVersion: resource.k8s.io/v1

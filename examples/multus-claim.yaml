@@ -4,7 +4,7 @@
 # Adapt: the pool name (multus-vfs) and the CNI configuration.
 #
 # The scheduler allocates a VF, and Multus 4.3.1 or later calls amd-host-device to attach it. The pool must have the
-# mode AllocateOnly. See Documentation/multus/multus.md.
+# mode AllocateOnly. See Documentation/migration/convert.md.
 apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:

@@ -4,7 +4,7 @@
 # Adapt: the resource name (amd.com/nic), the route settings, and the NIC (ens2f0).
 #
 # NetworkAttachmentDefinitions that give a pod a NIC with its addresses. All need Multus, and the first two need a
-# device plugin. See Documentation/multus/amd-host-device.md.
+# device plugin. See Documentation/migration/amd-host-device.md.
 ---
 # A /25 subnet whose first host is the leaf switch, in a /19 fabric.
 apiVersion: k8s.cni.cncf.io/v1

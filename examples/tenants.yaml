@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of the Cilium Network Driver
 
-# Adapt: nothing. Create the namespaces and the networks first (Documentation/sharing/multi-tenancy.md).
+# Adapt: nothing. Create the namespaces and the networks first (Documentation/security/tenants.md).
 #
 # Two tenants, each with a web server and a client. Their networks use the same subnet in different VLANs.
 apiVersion: v1

@@ -14,7 +14,10 @@ import (
 	"github.com/cilium/networkdriver/test/docs"
 )
 
-const quickStart, troubleshoot = "Documentation/quickstart.md", "Documentation/troubleshoot.md"
+const (
+	quickStart   = "Documentation/quickstart.md"
+	troubleshoot = "Documentation/troubleshooting/pod-does-not-start.md"
+)
 
 // blocksOf returns the texts of a page's blocks in one language.
 func blocksOf(t *testing.T, page, lang string) (texts []string) {
@@ -76,7 +79,7 @@ func TestTroubleshootShowsTheDiagnosis(t *testing.T) {
 
 func TestDryRunPrintsTheNetworkOfTheManual(t *testing.T) {
 	printed, _ := warningsOf(t, "create lan --dhcp")
-	taught := blocksOf(t, "Documentation/networks.md", "yaml")[0]
+	taught := blocksOf(t, "Documentation/configuration/networks.md", "yaml")[0]
 	require.YAMLEq(t, taught, printed)
 	require.LessOrEqual(t, strings.Count(taught, "\n"), 10)
 }

@@ -81,7 +81,7 @@ func TestGroup(t *testing.T) {
 	require.Contains(t, out, "claim net: it is reserved for podgroup workers, and a network device can only be given to one pod\n"+
 		"Fix:   remove the claim from the PodGroup's spec.resourceClaims, and reference a ResourceClaimTemplate in "+
 		"each pod's spec.resourceClaims instead\n"+
-		"See:   Documentation/use.md#pod-groups\n")
+		"See:   Documentation/usage/write-your-own-claims.md#pod-groups\n")
 	require.NotContains(t, out, "another pod uses the claim")
 }
 

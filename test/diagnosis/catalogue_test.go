@@ -130,9 +130,9 @@ func TestEveryReasonHasARow(t *testing.T) {
 		require.NotEmpty(t, e.Because)
 		exempt = append(exempt, e.Reasons...)
 	}
-	page, err := os.ReadFile("../../Documentation/reference/reference.md")
+	page, err := os.ReadFile("../../Documentation/reference/conditions-and-events.md")
 	require.NoError(t, err)
-	tables := regexp.MustCompile(`(?s)\n## Conditions\n.*\n## Flags\n`).Find(page)
+	tables := regexp.MustCompile(`(?s)\n## Conditions\n.*`).Find(page)
 	withoutMeaning := regexp.MustCompile(`(?m)^\|[^|]*\|( (\x60\w+\x60,? )+\|)?`).FindAllString(string(tables), -1)
 	var documented []string
 	for _, m := range regexp.MustCompile("`([a-z]*[A-Z]\\w+)`").FindAllStringSubmatch(strings.Join(withoutMeaning, ""), -1) {

@@ -27,7 +27,7 @@ func linksForContributors(p page) (found []link) {
 	for _, l := range p.links() {
 		file, _, _ := strings.Cut(l.target, "#")
 		target := path.Join(path.Dir(p.file), file)
-		isMethod := p.file == "Documentation/operate/performance.md" && target == contributing+"/benchmarks.md"
+		isMethod := p.file == "Documentation/operations/sizing.md" && target == contributing+"/benchmarks.md"
 		if strings.HasPrefix(target, contributing) && !isMethod {
 			found = append(found, l)
 		}
@@ -47,11 +47,11 @@ func TestUsersNeedNoContributorsPage(t *testing.T) {
 }
 
 func TestLinksForContributorsAreFound(t *testing.T) {
-	const source = "[A](../contributing/design.md#a), [B](../contributing/benchmarks.md), [C](../use.md)\n"
+	const source = "[A](../contributing/design.md#a), [B](../contributing/benchmarks.md), [C](../quickstart.md)\n"
 	for file, want := range map[string]int{
-		"Documentation/operate/operate.md":     2,
-		"Documentation/operate/performance.md": 1,
-		"Documentation/contributing/style.md":  0,
+		"Documentation/operations/maintenance-and-backup.md": 2,
+		"Documentation/operations/sizing.md":                 1,
+		"Documentation/contributing/style.md":                0,
 	} {
 		p, err := readPage(file, source)
 		require.NoError(t, err)

@@ -52,7 +52,10 @@ var marks = map[string][]string{
 }
 
 // pages holds the glob patterns of all pages.
-var pages = []string{"*.md", "Documentation/*.md", "Documentation/*/*.md", "examples/README.md", "test/lab/README.md"}
+var pages = []string{
+	"*.md", "Documentation/*.md", "Documentation/*/*.md", "Documentation/*/*/*.md",
+	"examples/README.md", "test/lab/README.md",
+}
 
 // Block is a fenced block of a page.
 type Block struct {

@@ -24,7 +24,7 @@ func repository(t *testing.T, readme string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for file, content := range map[string]string{
-		"README.md": readme, "Documentation/a.md": "", "Documentation/b/c.md": "",
+		"README.md": readme, "Documentation/a.md": "", "Documentation/b/c.md": "", "Documentation/b/d/e.md": "",
 		"examples/README.md": "", "test/lab/README.md": "",
 	} {
 		path := filepath.Join(dir, file)

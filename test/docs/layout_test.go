@@ -6,7 +6,6 @@ package docs
 import (
 	"os"
 	"path"
-	"slices"
 	"strings"
 	"testing"
 
@@ -14,27 +13,23 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestLayout checks that the directories match the index, and that the pages which released programs and alerts name
-// keep their paths.
+// TestLayout checks that each directory has a section of the index and a README, and that both list all its pages.
 func TestLayout(t *testing.T) {
-	atTop := strings.Fields(`cilium.md dhcp.md multus-annotations.md network-policy.md networks.md quickstart.md
-		requirements.md scheduling.md troubleshoot.md upgrade.md use.md`)
 	manual, err := Manual(root)
 	require.NoError(t, err)
-	for _, name := range atTop {
-		assert.NotEmpty(t, manual["Documentation/"+name], "a released message names %s", name)
-	}
-	atTop = append(atTop, "README.md", "concepts.md", "inside-cilium.md", "install.md")
-	headings := map[string]string{
-		"networks": "Set up networks", "devices": "Choose a device", "sharing": "Share a cluster",
-		"multus": "Leave Multus", "operate": "Operate", "reference": "Look up",
-	}
 	for file := range manual {
+		if file == "README.md" || file == index || file == "Documentation/quickstart.md" || isForContributors(file) {
+			continue
+		}
 		name := strings.TrimPrefix(file, "Documentation/")
-		if dir := path.Dir(name); dir != "contributing" && !slices.Contains(atTop, name) {
-			_, section, _ := strings.Cut(manual[index], "\n## "+headings[dir]+"\n")
-			section, _, _ = strings.Cut(section, "\n## ")
-			assert.Contains(t, section, "]("+name, "the index must list a page in the section of its directory")
+		dir := path.Dir(name)
+		_, section, found := strings.Cut(manual[index], "]("+dir+"/README.md)\n")
+		require.True(t, found, "%s must be in a directory whose README a heading of the index links to", file)
+		if path.Base(name) != "README.md" {
+			section, _, _ = strings.Cut(section, "\n#")
+			assert.Contains(t, section, "]("+name+")", "the index must list a page in the section of its directory")
+			assert.Contains(t, manual["Documentation/"+dir+"/README.md"], "]("+path.Base(name)+")",
+				"the README of %s must list each of its pages", dir)
 		}
 	}
 }

@@ -13,24 +13,29 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestReferenceIsComplete checks that the reference page documents each flag, metric and reason of the programs.
+// TestReferenceIsComplete checks that the reference documents each flag, metric and reason of the programs.
 func TestReferenceIsComplete(t *testing.T) {
 	p := readProduct(t)
-	reference := readFile(t, "Documentation/reference/reference.md")
 	for _, kind := range []struct {
 		name    string
+		pages   []string
 		defined map[string]string
 		// atLeast makes the test fail when the code changes its form and the parser no longer finds the definitions.
 		atLeast int
 	}{
-		{"flag", p.flags, 35},
-		{"metric", p.metrics, 35},
-		{"reason", p.reasons, 50},
+		{"flag", []string{"commands-and-flags.md"}, p.flags, 35},
+		{"metric", []string{"metrics.md"}, p.metrics, 35},
+		// Some reasons appear only as the value of a label.
+		{"reason", []string{"conditions-and-events.md", "metrics.md"}, p.reasons, 50},
 	} {
 		require.GreaterOrEqual(t, len(kind.defined), kind.atLeast, "too few definitions of a %s were found", kind.name)
+		var reference string
+		for _, page := range kind.pages {
+			reference += readFile(t, "Documentation/reference/"+page)
+		}
 		for name, file := range kind.defined {
 			if !strings.Contains(reference, "`"+name+"`") {
-				t.Errorf("reference.md does not document the %s %s, which %s defines", kind.name, name, file)
+				t.Errorf("%s does not document the %s %s, which %s defines", kind.pages[0], kind.name, name, file)
 			}
 		}
 	}

@@ -38,9 +38,9 @@ func TestWalk(t *testing.T) {
 	require.ErrorContains(t, err, "Documentation/b/c.md:1: the block has no place in the order")
 }
 
-// TestOrderOfTheManual checks that the walk installs the driver first, and uninstalls it after all feature pages.
+// TestOrderOfTheManual fails if a page of firstPages or lastPages has moved, and so has lost its place.
 func TestOrderOfTheManual(t *testing.T) {
 	files := walkedPages(t, root)
-	require.Equal(t, []string{"Documentation/install.md", "Documentation/quickstart.md"}, files[:2])
-	require.Equal(t, []string{"Documentation/operate/uninstall.md", "README.md"}, files[len(files)-2:])
+	require.Equal(t, firstPages, files[:len(firstPages)])
+	require.Equal(t, lastPages, files[len(files)-len(lastPages):])
 }

@@ -15,7 +15,7 @@ import (
 
 // TestBackup runs the manual's backup in one cluster, and its restore in a new one whose operator is running.
 func TestBackup(t *testing.T) {
-	const page = "Documentation/operate/operate.md"
+	const page = "Documentation/operations/maintenance-and-backup.md"
 	e := chartOnNamespaces(t, 2)
 	inDir := "cd " + t.TempDir() + "\n"
 	first := e.nodes[0].Name()

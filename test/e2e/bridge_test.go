@@ -64,7 +64,7 @@ func (e *T) followLiveNADsPage() {
 	require.NoError(e, err)
 	for _, b := range blocks {
 		switch {
-		case b.File != "Documentation/multus/live-nads.md":
+		case b.File != "Documentation/migration/live-nads.md":
 		case b.Lang == docs.Shell:
 			e.mustShell("kubectl apply -f " + bridgeFiles + "cluster.yaml\n" + b.Text)
 		default:

@@ -37,7 +37,7 @@ func (e *T) testClusterRanges() {
 	e.deletePods("outside", "far")
 }
 
-// outsideClass is that of "Default route" in interfaces.md.
+// outsideClass is that of "Default route" in routes-and-eth0.md.
 const outsideClass = `kubectl apply -f - <<'END'
 {apiVersion: resource.k8s.io/v1, kind: DeviceClass, metadata: {name: outside}, spec: {
   extendedResourceName: networkdriver.cilium.io/outside,

@@ -13,7 +13,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-const dhcpServerGuide = "Documentation/networks/dhcp-server.md"
+const dhcpServerGuide = "Documentation/guides/dhcp-server.md"
 
 // TestDHCPServerGuide follows the guide on the nodes' second NIC, whose switch has no other DHCP server.
 func TestDHCPServerGuide(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-const filesPage = "Documentation/networks.md"
+const filesPage = "Documentation/configuration/networks.md"
 
 // startPodsOfNetwork starts a pod with the network's limit and one with its template, and returns the second's address.
 func (e *T) startPodsOfNetwork(network string) (address string) {

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	lanGuide    = "Documentation/networks/lan.md"
-	dpdkGuide   = "Documentation/devices/dpdk.md"
-	rdmaGuide   = "Documentation/devices/gpus-rdma.md"
-	multusGuide = "Documentation/multus/multus.md"
+	lanGuide    = "Documentation/guides/lan-address.md"
+	dpdkGuide   = "Documentation/guides/dpdk.md"
+	rdmaGuide   = "Documentation/guides/rdma-and-gpus.md"
+	multusGuide = "Documentation/migration/convert.md"
 )
 
 // afterBlocks has what a test supplies or checks after a block of a guide, by a part of the block's text.

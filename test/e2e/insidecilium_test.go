@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	insidePage        = "Documentation/inside-cilium.md"
+	insidePage        = "Documentation/installation/inside-cilium.md"
 	upgradeCilium     = `helm upgrade cilium "$CILIUM_CHART" -n kube-system --reset-then-reuse-values `
 	ciliumRolledOut   = "\nkubectl -n kube-system rollout status daemonset/cilium --timeout=10m"
 	operatorRolledOut = "\nkubectl -n kube-system rollout status deployment/cilium-operator --timeout=10m"

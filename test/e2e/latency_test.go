@@ -157,7 +157,7 @@ func TestTunedVF(t *testing.T) {
 
 // manualTuning returns the tuning of the manual's example.
 func manualTuning(t *testing.T) v2alpha1.NetworkTuning {
-	manual, err := os.ReadFile(filepath.Join(repository, "Documentation/devices/low-latency.md"))
+	manual, err := os.ReadFile(filepath.Join(repository, "Documentation/guides/low-latency.md"))
 	require.NoError(t, err)
 	_, rest, _ := strings.Cut(string(manual), "\n  interface:\n")
 	text, _, _ := strings.Cut(rest, "---")

@@ -24,8 +24,8 @@ const manualLAN, labLAN = "192.168.1.", "10.88.0."
 // settingPages install, change or remove the driver or the quick start's networks. Every other page must leave them
 // as they are.
 var settingPages = []string{
-	"Documentation/install.md", "Documentation/quickstart.md", "Documentation/operate/operate.md", uninstallPage,
-	"README.md",
+	"Documentation/installation/install.md", "Documentation/quickstart.md",
+	"Documentation/operations/maintenance-and-backup.md", uninstallPage, "README.md",
 }
 
 // wantedOutput has what a block must print, by a part of its text, where the exit status does not show the result.

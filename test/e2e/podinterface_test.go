@@ -58,7 +58,7 @@ func TestPodInterface(t *testing.T) {
 
 // applyBondedNetwork applies the network and the template of the page about bonds, with pairs of texts replaced.
 func (e *T) applyBondedNetwork(replacements ...string) {
-	block := e.pageBlock("Documentation/devices/bonds.md", "metadata: {name: bonded}")
+	block := e.pageBlock("Documentation/configuration/devices/bonds.md", "metadata: {name: bonded}")
 	e.mustShell(applying(strings.NewReplacer(replacements...).Replace(block)))
 }
 

@@ -19,7 +19,7 @@ import (
 // The tests of this file run the driver's chart beside the real Cilium, which has its own chart.
 
 const (
-	ciliumPage    = "Documentation/cilium.md"
+	ciliumPage    = "Documentation/installation/beside-cilium.md"
 	restartCilium = "kubectl -n kube-system rollout restart daemonset/cilium"
 )
 

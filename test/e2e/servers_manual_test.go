@@ -32,7 +32,7 @@ func (e servers) followManual() {
 	e.onBoth(func(n *lab.Node) error {
 		return errors.Join(n.CopyFile(e.ctx, filepath.Join(e.nodePrograms(), "amd-host-device"), "/opt/cni/bin/amd-host-device"),
 			n.WriteFile(e.ctx, "/etc/cni/amd-host-device.json",
-				[]byte(e.pageBlock("Documentation/multus/amd-host-device.md", "allowNodeNetwork")), 0o600))
+				[]byte(e.pageBlock("Documentation/migration/amd-host-device.md", "allowNodeNetwork")), 0o600))
 	})
 	pci := e.onNode(e.node, "basename $(readlink /sys/class/net/ens2f0/device)")
 	names := strings.NewReplacer(manualLAN, labLAN, "eth0", "mgmt0", "0000:03:00.0", pci)

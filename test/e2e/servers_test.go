@@ -21,7 +21,7 @@ import (
 	"github.com/cilium/networkdriver/test/nodestate"
 )
 
-const requirementsPage = "Documentation/requirements.md"
+const requirementsPage = "Documentation/installation/requirements.md"
 
 // inPodsVLAN matches what a node learns from the router in VLAN 100.
 const inPodsVLAN = `10\.1\.0\.|fd00:100:`

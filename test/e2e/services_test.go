@@ -67,7 +67,8 @@ spec:
 // balancer is the LoadBalancer address of the workload without a second network.
 const balancer = "10.88.0.240"
 
-// testServices checks the table "What reaches what" of lan.md, for a network with DHCP and one with a gateway.
+// testServices checks the table "What reaches what" of routes-and-eth0.md, for a network with DHCP and one with a
+// gateway.
 func (e *T) testServices() {
 	own, other := e.nodes[0], e.nodes[1]
 	dhcp, err := e.StartLANServer(e.TempDir())

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	uninstallPage = "Documentation/operate/uninstall.md"
+	uninstallPage = "Documentation/installation/uninstall.md"
 	cleanupPods   = " -n kube-system -l app.kubernetes.io/component=cleanup"
 )
 

@@ -170,7 +170,7 @@ func (d difference) plugin(kind string) object {
 }
 
 func TestManualListsTheDifferences(t *testing.T) {
-	page, err := os.ReadFile("../../Documentation/multus-annotations.md")
+	page, err := os.ReadFile("../../Documentation/migration/annotations.md")
 	require.NoError(t, err)
 	_, table, _ := strings.Cut(string(page), "| Difference | With the driver |\n|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")

@@ -281,7 +281,7 @@ func TestSocketBalancer(t *testing.T) {
 }
 
 func TestManualListsTheExceptions(t *testing.T) {
-	page, err := os.ReadFile("../../Documentation/networks/lan.md")
+	page, err := os.ReadFile("../../Documentation/configuration/routes-and-eth0.md")
 	require.NoError(t, err)
 	_, table, _ := strings.Cut(string(page), "| Exception | Cause | Remedy |\n|---|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")

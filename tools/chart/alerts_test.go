@@ -20,7 +20,8 @@ func TestAlertsFollowValues(t *testing.T) {
 	values["operator"] = map[string]any{"enabled": false}
 	values["agent"] = map[string]any{"prometheus": map[string]any{"enabled": false}}
 	some := string(render(t, values, Options{}).YAML())
-	require.Contains(t, some, "runbook_url: https://git.example.com/driver/Documentation/troubleshoot.md#networkdriver")
+	require.Contains(t, some,
+		"runbook_url: https://git.example.com/driver/Documentation/troubleshooting/alerts.md#networkdriver")
 	for _, ofAbsence := range []string{"NetworkDriverNoLeader", "NetworkDriverNoAgents"} {
 		require.Contains(t, all, ofAbsence)
 		require.NotContains(t, some, ofAbsence)

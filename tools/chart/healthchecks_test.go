@@ -22,9 +22,9 @@ const healthy, waits, fails = "healthy", "waits", "fails"
 
 // gitOpsBlocks returns the YAML blocks of the manual's pages on files and GitOps that contain the text.
 func gitOpsBlocks(t testing.TB, text string) (blocks []string) {
-	page, err := os.ReadFile("../../Documentation/operate/gitops.md")
+	page, err := os.ReadFile("../../Documentation/operations/gitops.md")
 	require.NoError(t, err)
-	files, err := os.ReadFile("../../Documentation/networks.md")
+	files, err := os.ReadFile("../../Documentation/configuration/networks.md")
 	require.NoError(t, err)
 	page = append(page, files...)
 	for _, match := range regexp.MustCompile("(?s)```yaml[^\n]*\n(.*?)```").FindAllStringSubmatch(string(page), -1) {

@@ -46,7 +46,7 @@ func (c *cluster) reportOldCilium(ctx context.Context, p *plan) {
 		_, tag, _ := strings.Cut(path.Base(image), ":")
 		if before(tag, minCilium18) || before(tag, minCilium19) && !before(tag, "1.19.0") {
 			p.notef("Warning: DaemonSet %s/%s runs Cilium %s, which can reset the MTU of bridge ports; upgrade it to %s, %s "+
-				"or later. See Documentation/requirements.md#versions-of-cilium.",
+				"or later. See Documentation/installation/requirements.md#versions-of-cilium.",
 				ds.Namespace, ds.Name, tag, minCilium18, minCilium19)
 		}
 	}

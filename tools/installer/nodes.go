@@ -22,7 +22,7 @@ const (
 	kubeletWithoutDeadlock = "1.34.2"
 	// talosWithNRI is the first Talos that does not turn NRI off in its containerd.
 	talosWithNRI = "1.14"
-	runtimePage  = "Documentation/requirements.md#prepare-the-container-runtime"
+	runtimePage  = "Documentation/installation/requirements.md#prepare-the-container-runtime"
 )
 
 // runtimes has, by the name that kubelet reports, the first version that has NRI and CDI, and the first one in which

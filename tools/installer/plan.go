@@ -58,7 +58,8 @@ func (c *cluster) plan(ctx context.Context, chart *chartv2.Chart, o Options) (*p
 	if err != nil {
 		return nil, err
 	} else if p.takesOver() {
-		p.notef("CRDs: replacing the schemas of Cilium's own network driver; see Documentation/cilium.md#shared-crds.")
+		p.notef("CRDs: replacing the schemas of Cilium's own network driver; " +
+			"see Documentation/installation/beside-cilium.md#shared-crds.")
 		return p, c.checkCiliumsDriverIsOff(ctx)
 	}
 	return p, nil

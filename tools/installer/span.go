@@ -39,7 +39,7 @@ func newSpan(installed, wanted string) (span, error) {
 	}
 	if to.isBefore(from) {
 		return span{}, fmt.Errorf("the cluster has version %s, which is newer than %s: update this checkout, or see "+
-			"Documentation/upgrade.md#roll-back", installed, wanted)
+			"Documentation/installation/upgrade.md#roll-back", installed, wanted)
 	}
 	return span{from, to}, nil
 }

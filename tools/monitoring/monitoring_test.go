@@ -213,7 +213,7 @@ func selectors(t *testing.T, q query) (found []*parser.VectorSelector) {
 // TestQueries checks that each query uses only existing metrics, labels and label values, and returns a result.
 func TestQueries(t *testing.T) {
 	there := exposed(metrics(t))
-	reference, err := os.ReadFile(root + "/Documentation/reference/reference.md")
+	reference, err := os.ReadFile(root + "/Documentation/reference/metrics.md")
 	require.NoError(t, err)
 	queries := dashboard(t)
 	panels := len(queries)
@@ -281,7 +281,7 @@ func explanation(t *testing.T, page, series string) string {
 			}
 		}
 	}
-	require.Fail(t, "reference.md has no "+name)
+	require.Fail(t, "metrics.md has no "+name)
 	return ""
 }
 
@@ -379,7 +379,7 @@ func TestAlerts(t *testing.T) {
 		"NetworkDriverNoLeader":             gauge("operator_leader", 1, 0),
 		"NetworkDriverAPIRetries":           counter("api_requests_total", 6, 120, "method", "GET", "result", "retry"),
 	}
-	troubleshoot, err := os.ReadFile(root + "/Documentation/troubleshoot.md")
+	runbooks, err := os.ReadFile(root + "/Documentation/troubleshooting/alerts.md")
 	require.NoError(t, err)
 	rules := alerts(t)
 	require.Len(t, rules, len(states))
@@ -398,8 +398,9 @@ func TestAlerts(t *testing.T) {
 			require.GreaterOrEqual(t, time.Duration(last[len(last)-1].T-last[0].T)*time.Millisecond, time.Duration(rule.For))
 			require.Len(t, last, int((last[len(last)-1].T-last[0].T)/step.Milliseconds())+1, "without a gap")
 
-			require.Equal(t, "Documentation/troubleshoot.md#"+strings.ToLower(rule.Alert), rule.Annotations["runbook"])
-			require.Contains(t, string(troubleshoot), "\n### "+rule.Alert+"\n")
+			require.Equal(t, "Documentation/troubleshooting/alerts.md#"+strings.ToLower(rule.Alert),
+				rule.Annotations["runbook"])
+			require.Contains(t, string(runbooks), "\n## "+rule.Alert+"\n")
 			for _, label := range regexp.MustCompile(`\$labels\.(\w+)`).FindAllStringSubmatch(rule.Annotations["summary"], -1) {
 				require.NotEmpty(t, matrix[0].Metric.Get(label[1]), "%s is in the summary", label[1])
 			}

@@ -317,7 +317,7 @@ prometheus:
     # Scrape interval.
     interval: 30s
   rules:
-    # Create a PrometheusRule with alerts. Documentation/troubleshoot.md has a runbook for each alert.
+    # Create a PrometheusRule with alerts. Documentation/troubleshooting/alerts.md has a runbook for each alert.
     enabled: false
     # Labels by which Prometheus selects the PrometheusRule.
     labels: {}

@@ -4,14 +4,10 @@
 package diagnosis
 
 import (
-	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -186,26 +182,6 @@ func TestEveryFailingStep(t *testing.T) {
 	require.Len(t, d.Missing, len(want), "%+v", d.Missing)
 	for i, text := range want {
 		require.Contains(t, d.Missing[i].What, text)
-	}
-}
-
-// TestSections checks that the documentation sections that findings link to exist.
-func TestSections(t *testing.T) {
-	source, err := os.ReadFile("findings.go")
-	require.NoError(t, err)
-	found := regexp.MustCompile(`"([-\w]+\.md)#([-\w]+)"`).FindAllStringSubmatch(string(source), -1)
-	require.Greater(t, len(found), 10)
-	for _, f := range found {
-		text, err := os.ReadFile(filepath.Join("..", "..", "..", "Documentation", f[1]))
-		require.NoError(t, err)
-		headings := ""
-		for _, line := range strings.Split(string(text), "\n") {
-			if strings.HasPrefix(line, "#") {
-				words := regexp.MustCompile(`[^-\w ]`).ReplaceAllString(strings.ToLower(strings.TrimLeft(line, "# ")), "")
-				headings += "#" + strings.ReplaceAll(words, " ", "-") + "\n"
-			}
-		}
-		assert.Contains(t, headings, "#"+f[2]+"\n", f[1])
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
-const seeChanges = "networks.md#change-a-network"
+const seeChanges = "configuration/networks.md#change-a-network"
 
 // readOutdated reads what a comparison with the pod's networks needs, and makes it.
 func (t *diagnoser) readOutdated(ctx context.Context) {

@@ -27,11 +27,11 @@ import (
 )
 
 const (
-	seeGateway   = "operate/no-traffic.md#the-gateway-does-not-answer"
-	seeOverlap   = "networks/cluster-traffic.md#a-subnet-that-overlaps-the-cluster"
-	seeRemarks   = "reference/reference.md#remarks"
-	seeLease     = "dhcp.md"
-	seeInsidePod = "networks/interfaces.md#changes-inside-the-pod"
+	seeGateway   = "troubleshooting/pod-has-no-traffic.md#the-gateway-does-not-answer"
+	seeOverlap   = "configuration/routes-and-eth0.md#a-subnet-that-overlaps-the-cluster"
+	seeRemarks   = "reference/conditions-and-events.md#remarks"
+	seeLease     = "configuration/dhcp-and-slaac.md"
+	seeInsidePod = "configuration/interface-settings.md#changes-inside-the-pod"
 )
 
 func deviceSubject(d *inventory.ListedDevice) string {

@@ -129,7 +129,7 @@ func (c *converter) noteReferences(o manifest.Object) (found bool) {
 		return false // These only report what other objects have.
 	case kind == "Service" && o.Text("apiVersion") == "v1":
 		c.newSource(describe(o)).remarkf("the driver gives it no virtual IP on the network %s, so it depends on its own "+
-			"proxy; to replace it, use a headless Service, as Documentation/networks/addresses.md#services shows", networks)
+			"proxy; to replace it, use a headless Service, as Documentation/usage/services.md shows", networks)
 	default:
 		c.newSource(describe(o)).remarkf("it names the network %s, but the summary lacks the pods that it may create; "+
 			"to have them checked, include one", networks)

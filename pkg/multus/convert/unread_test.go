@@ -56,7 +56,7 @@ func TestServiceOnANetwork(t *testing.T) {
 	}
 	const noIP, askForPods = "no virtual IP on the network", "the pods that it may create"
 	requireOutcomes(t, map[string]outcome{
-		"multus-service":     has(named("Service", serviceNetworkAnnotation+": a"), noIP, "addresses.md#services", "!"+askForPods),
+		"multus-service":     has(named("Service", serviceNetworkAnnotation+": a"), noIP, "services.md", "!"+askForPods),
 		"an unknown network": has(named("Service", serviceNetworkAnnotation+": b"), noIP),
 		"another proxy":      has(named("Service", "example.com/nets: red/a"), noIP),
 		"its endpoints":      has(named("Endpoints", serviceNetworkAnnotation+": a"), "!"+noIP, "!"+askForPods),

@@ -40,7 +40,7 @@ func TestExamplesOfVirtualMachines(t *testing.T) {
 	require.NoError(t, err)
 	examples := 0
 	for _, b := range blocks {
-		if b.File == "Documentation/sharing/virtual-machines.md" && strings.Contains(b.Text, "kind: VirtualMachine") {
+		if b.File == "Documentation/guides/virtual-machines.md" && strings.Contains(b.Text, "kind: VirtualMachine") {
 			result := has(b.Text, followsMachines).require(t)
 			require.Zero(t, result.Failed+result.Incomplete+result.Stopped, "%s: %v", b, result)
 			swapped := strings.NewReplacer("bridge: {}", "sriov: {}", "sriov: {}", "bridge: {}").Replace(b.Text)

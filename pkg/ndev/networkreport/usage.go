@@ -97,7 +97,8 @@ func (s *survey) newTemplate(e *entry) string {
 	text := fmt.Sprintf(template+"        config:\n        - opaque: {driver: %s, parameters: {network: %[1]q}}\n",
 		e.Name, cmp.Or(general, "CLASS"), cmp.Or(e.driver, s.drivers[0]))
 	if general == "" {
-		text += "\nReplace CLASS with a DeviceClass for the network's pools, as in Documentation/use.md.\n"
+		text += "\nReplace CLASS with a DeviceClass for the network's pools, as in " +
+			"Documentation/usage/write-your-own-claims.md.\n"
 	}
 	if fix := supply.AddDeviceClass(e.object); fix != "" {
 		text += "\nOr let the operator write the templates:\n  " + advice.Safe(fix) + "\n"

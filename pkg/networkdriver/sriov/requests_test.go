@@ -19,8 +19,8 @@ func defaultPod() types.DeviceConfig {
 	return types.DeviceConfig{Vlan: new(5), PodIfName: "net1", KeepsMAC: true, KeepsSettings: true}
 }
 
-// TestRequestsOfDefaultPod holds the list in Documentation/devices/cards.md. sriov-cni makes the requests of start and
-// end too. Each further request needs a reason there.
+// TestRequestsOfDefaultPod holds the list in Documentation/reference/cards.md. sriov-cni makes the requests of start
+// and end too. Each further request needs a reason there.
 func TestRequestsOfDefaultPod(t *testing.T) {
 	const (
 		setVLAN = "vf 0 vlan 5; "

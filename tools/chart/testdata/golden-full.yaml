@@ -2731,7 +2731,7 @@ spec:
     rules:
     - alert: NetworkDriverNoAgents
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdrivernoagents
+        runbook: Documentation/troubleshooting/alerts.md#networkdrivernoagents
         summary: No agent reports metrics; if the agents are down, pods with claims do
           not start.
       expr: absent(cilium_networkdriver_registered)
@@ -2740,7 +2740,7 @@ spec:
         severity: critical
     - alert: NetworkDriverAgentDown
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriveragentdown
+        runbook: Documentation/troubleshooting/alerts.md#networkdriveragentdown
         summary: The agent on {{ $labels.node }} is down; pods with claims do not start
           there.
       expr: group by (node) (cilium_networkdriver_operator_agent_gone == 1 or (up{job=~".*cilium-network-driver-agent.*"}
@@ -2751,7 +2751,7 @@ spec:
         severity: critical
     - alert: NetworkDriverNetworkDown
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdrivernetworkdown
+        runbook: Documentation/troubleshooting/alerts.md#networkdrivernetworkdown
         summary: No node serves the network {{ $labels.network }}; its new pods do not
           start.
       expr: max by (network) (cilium_networkdriver_operator_network_down) == 1
@@ -2760,7 +2760,7 @@ spec:
         severity: critical
     - alert: NetworkDriverPodsCutOff
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverpodscutoff
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverpodscutoff
         summary: '{{ $value }} running pods lose traffic on a second network: {{ $labels.cause
           }}.'
       expr: sum by (cause) (cilium_networkdriver_unhealthy_pods{tenant_can_cause="false",
@@ -2771,7 +2771,7 @@ spec:
         severity: critical
     - alert: NetworkDriverPodsUnhealthy
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverpodsunhealthy
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverpodsunhealthy
         summary: '{{ $value }} running pods report {{ $labels.cause }}, which their tenants
           may have caused.'
       expr: sum by (cause) (cilium_networkdriver_unhealthy_pods{tenant_can_cause="true"})
@@ -2781,7 +2781,7 @@ spec:
         severity: warning
     - alert: NetworkDriverJournalUnwritable
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverjournalunwritable
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverjournalunwritable
         summary: The agent on {{ $labels.node }} cannot write its journal; pods with claims
           do not start there.
       expr: cilium_networkdriver_journal_unwritable == 1
@@ -2790,7 +2790,7 @@ spec:
         severity: critical
     - alert: NetworkDriverDeviceFailed
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverdevicefailed
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverdevicefailed
         summary: '{{ $value }} prepared devices on {{ $labels.node }} could not be attached
           or released.'
       expr: sum by (node) (cilium_networkdriver_failed_devices) > 0
@@ -2799,7 +2799,7 @@ spec:
         severity: warning
     - alert: NetworkDriverDeviceQuarantined
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverdevicequarantined
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverdevicequarantined
         summary: '{{ $value }} devices on {{ $labels.node }} are not published, because
           their state is unknown.'
       expr: cilium_networkdriver_quarantined_devices > 0
@@ -2808,7 +2808,7 @@ spec:
         severity: warning
     - alert: NetworkDriverDeviceUnhealthy
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverdeviceunhealthy
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverdeviceunhealthy
         summary: '{{ $value }} devices on {{ $labels.node }} are unhealthy: {{ $labels.cause
           }}.'
       expr: sum by (node, cause) (cilium_networkdriver_unhealthy_devices) > 0
@@ -2817,7 +2817,7 @@ spec:
         severity: warning
     - alert: NetworkDriverPublicationStale
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverpublicationstale
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverpublicationstale
         summary: The ResourceSlices of {{ $labels.node }} cannot be updated, so the scheduler
           uses stale data.
       expr: cilium_networkdriver_publication_failing == 1
@@ -2826,7 +2826,7 @@ spec:
         severity: warning
     - alert: NetworkDriverNotRegistered
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdrivernotregistered
+        runbook: Documentation/troubleshooting/alerts.md#networkdrivernotregistered
         summary: The agent on {{ $labels.node }} is not registered with kubelet; pods
           with claims do not start.
       expr: cilium_networkdriver_registered == 0 unless cilium_networkdriver_awaiting_config
@@ -2836,7 +2836,7 @@ spec:
         severity: critical
     - alert: NetworkDriverRuntimeAway
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverruntimeaway
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverruntimeaway
         summary: The agent on {{ $labels.node }} has no connection to the container runtime;
           pods with claims do not start.
       expr: cilium_networkdriver_nri_connected == 0 unless cilium_networkdriver_awaiting_config
@@ -2846,7 +2846,7 @@ spec:
         severity: critical
     - alert: NetworkDriverLastConfig
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverlastconfig
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverlastconfig
         summary: The agent on {{ $labels.node }} uses its last saved NodeConfig, because
           the API server has not responded.
       expr: cilium_networkdriver_last_config == 1
@@ -2855,7 +2855,7 @@ spec:
         severity: warning
     - alert: NetworkDriverPrepareSlow
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverprepareslow
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverprepareslow
         summary: One in ten claims on {{ $labels.node }} takes more than {{ $value | humanizeDuration
           }} to prepare.
       expr: histogram_quantile(0.9, sum by (node, le) (rate(cilium_networkdriver_claim_operation_duration_seconds_bucket{operation="prepare",stage="none"}[15m])))
@@ -2865,7 +2865,7 @@ spec:
         severity: warning
     - alert: NetworkDriverPrepareFails
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverpreparefails
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverpreparefails
         summary: Claims on {{ $labels.node }} repeatedly fail to be prepared.
       expr: sum by (node) (increase(cilium_networkdriver_claim_operations_total{operation="prepare",result="error"}[15m]))
         > 3
@@ -2874,7 +2874,7 @@ spec:
         severity: warning
     - alert: NetworkDriverPodsWaitForAddresses
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverpodswaitforaddresses
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverpodswaitforaddresses
         summary: Pods keep waiting for an address, because their network is full or the
           address is taken.
       expr: sum(increase(cilium_networkdriver_claim_operations_total{operation="prepare",result="waiting"}[15m]))
@@ -2884,7 +2884,7 @@ spec:
         severity: warning
     - alert: NetworkDriverMovesFail
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdrivermovesfail
+        runbook: Documentation/troubleshooting/alerts.md#networkdrivermovesfail
         summary: Devices on {{ $labels.node }} repeatedly fail to {{ $labels.operation
           }}.
       expr: sum by (node, operation) (increase(cilium_networkdriver_moves_total{result="failure"}[15m]))
@@ -2894,7 +2894,7 @@ spec:
         severity: warning
     - alert: NetworkDriverPoolConflict
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverpoolconflict
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverpoolconflict
         summary: '{{ $value }} devices on {{ $labels.node }} match more than one pool.'
       expr: cilium_networkdriver_pool_conflicts > 0
       for: 15m
@@ -2902,7 +2902,7 @@ spec:
         severity: warning
     - alert: NetworkDriverPoolFull
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverpoolfull
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverpoolfull
         summary: Pool {{ $labels.pool }} has no free device on any node; new pods stay
           Pending.
       expr: sum by (pool) (cilium_networkdriver_pool_devices{state="free"}) == 0 and sum
@@ -2912,7 +2912,7 @@ spec:
         severity: info
     - alert: NetworkDriverNetworkNearlyFull
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdrivernetworknearlyfull
+        runbook: Documentation/troubleshooting/alerts.md#networkdrivernetworknearlyfull
         summary: Network {{ $labels.network }} has {{ $value | humanizePercentage }} of
           its {{ $labels.family }} addresses left.
       expr: sum by (network, family) (cilium_networkdriver_operator_network_addresses{state="free"})
@@ -2923,7 +2923,7 @@ spec:
         severity: warning
     - alert: NetworkDriverClusterConfigRefused
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverclusterconfigrefused
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverclusterconfigrefused
         summary: '{{ $value }} ClusterConfigs are in state {{ $labels.state }}.'
       expr: sum by (state) (cilium_networkdriver_operator_cluster_configs{state!="active"})
         > 0
@@ -2932,7 +2932,7 @@ spec:
         severity: warning
     - alert: NetworkDriverNoLeader
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdrivernoleader
+        runbook: Documentation/troubleshooting/alerts.md#networkdrivernoleader
         summary: The operator has {{ $value }} leaders instead of one.
       expr: (sum(cilium_networkdriver_operator_leader) or vector(0)) != 1
       for: 5m
@@ -2940,7 +2940,7 @@ spec:
         severity: warning
     - alert: NetworkDriverAPIRetries
       annotations:
-        runbook: Documentation/troubleshoot.md#networkdriverapiretries
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverapiretries
         summary: '{{ $labels.job }} retries {{ $value | humanize }} requests per second,
           because the API server is unavailable or busy.'
       expr: sum by (job) (rate(cilium_networkdriver_api_requests_total{result="retry"}[15m]))

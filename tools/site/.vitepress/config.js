@@ -3,13 +3,14 @@
 
 // "make docs" copies this directory and the manual to one place, and builds the site there.
 
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { slug } from 'github-slugger'
 import { defineConfig } from 'vitepress'
 import { checkAnchors, rewriteLinks } from './links.js'
 import { sidebarOf } from './sidebar.js'
 
 const manual = 'Documentation'
+const readmes = readdirSync(manual, { recursive: true }).filter((file) => file.endsWith('README.md'))
 
 export default defineConfig({
   title: 'Cilium Network Driver',
@@ -18,7 +19,7 @@ export default defineConfig({
   srcDir: manual,
   // This is _out/docs. The preview ignores the flag --outDir.
   outDir: '../docs',
-  rewrites: { 'README.md': 'index.md' },
+  rewrites: Object.fromEntries(readmes.map((file) => [file, file.replace('README.md', 'index.md')])),
   ignoreDeadLinks: 'localhostLinks',
   markdown: {
     // The pages are GitHub's Markdown: messages name their anchors, and braces are text.

@@ -18,10 +18,11 @@ export function rewriteLinks(md, { manual, repository, projectURL }) {
       if (!existsSync(path.join(repository, target))) {
         throw new Error(`${env.relativePath} links to ${target}, which does not exist`)
       }
-      if (target === `${manual}/README.md`) {
-        link.attrSet('href', `/${anchor}`)
-      } else if (target.startsWith(`${manual}/`)) {
-        return
+      if (target.startsWith(`${manual}/`)) {
+        // A README is the index of its directory.
+        if (target.endsWith('/README.md')) {
+          link.attrSet('href', target.slice(manual.length, -'README.md'.length) + anchor)
+        }
       } else if (projectURL) {
         link.attrSet('href', `${projectURL.replace(/\/$/, '')}/blob/HEAD/${target}${anchor}`)
       } else {

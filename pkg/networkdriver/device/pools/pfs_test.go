@@ -46,7 +46,7 @@ func TestHeldVFTakesNoAttributeFromItsPF(t *testing.T) {
 }
 
 func TestManualsSelectorSurvivesAPublishedPF(t *testing.T) {
-	page, err := os.ReadFile("../../../../Documentation/scheduling.md")
+	page, err := os.ReadFile("../../../../Documentation/operations/scheduling.md")
 	require.NoError(t, err)
 	guarded := regexp.MustCompile("`(device.attributes.*vfID.*)`").FindSubmatch(page)
 	require.NotEmpty(t, guarded)

@@ -8,7 +8,7 @@ groups:
       severity: critical
     annotations:
       summary: "No agent reports metrics; if the agents are down, pods with claims do not start."
-      runbook: Documentation/troubleshoot.md#networkdrivernoagents
+      runbook: Documentation/troubleshooting/alerts.md#networkdrivernoagents
   - alert: NetworkDriverAgentDown
     expr: >-
       group by (node) (cilium_networkdriver_operator_agent_gone == 1 or
@@ -19,7 +19,7 @@ groups:
       severity: critical
     annotations:
       summary: "The agent on {{ $labels.node }} is down; pods with claims do not start there."
-      runbook: Documentation/troubleshoot.md#networkdriveragentdown
+      runbook: Documentation/troubleshooting/alerts.md#networkdriveragentdown
   - alert: NetworkDriverNetworkDown
     expr: max by (network) (cilium_networkdriver_operator_network_down) == 1
     for: 5m
@@ -27,7 +27,7 @@ groups:
       severity: critical
     annotations:
       summary: "No node serves the network {{ $labels.network }}; its new pods do not start."
-      runbook: Documentation/troubleshoot.md#networkdrivernetworkdown
+      runbook: Documentation/troubleshooting/alerts.md#networkdrivernetworkdown
   - alert: NetworkDriverPodsCutOff
     expr: >-
       sum by (cause) (cilium_networkdriver_unhealthy_pods{tenant_can_cause="false",
@@ -37,7 +37,7 @@ groups:
       severity: critical
     annotations:
       summary: "{{ $value }} running pods lose traffic on a second network: {{ $labels.cause }}."
-      runbook: Documentation/troubleshoot.md#networkdriverpodscutoff
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverpodscutoff
   - alert: NetworkDriverPodsUnhealthy
     expr: sum by (cause) (cilium_networkdriver_unhealthy_pods{tenant_can_cause="true"}) > 0
     for: 5m
@@ -45,7 +45,7 @@ groups:
       severity: warning
     annotations:
       summary: "{{ $value }} running pods report {{ $labels.cause }}, which their tenants may have caused."
-      runbook: Documentation/troubleshoot.md#networkdriverpodsunhealthy
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverpodsunhealthy
   - alert: NetworkDriverJournalUnwritable
     expr: cilium_networkdriver_journal_unwritable == 1
     for: 5m
@@ -53,7 +53,7 @@ groups:
       severity: critical
     annotations:
       summary: "The agent on {{ $labels.node }} cannot write its journal; pods with claims do not start there."
-      runbook: Documentation/troubleshoot.md#networkdriverjournalunwritable
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverjournalunwritable
   - alert: NetworkDriverDeviceFailed
     expr: sum by (node) (cilium_networkdriver_failed_devices) > 0
     for: 5m
@@ -61,7 +61,7 @@ groups:
       severity: warning
     annotations:
       summary: "{{ $value }} prepared devices on {{ $labels.node }} could not be attached or released."
-      runbook: Documentation/troubleshoot.md#networkdriverdevicefailed
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverdevicefailed
   - alert: NetworkDriverDeviceQuarantined
     expr: cilium_networkdriver_quarantined_devices > 0
     for: 5m
@@ -69,7 +69,7 @@ groups:
       severity: warning
     annotations:
       summary: "{{ $value }} devices on {{ $labels.node }} are not published, because their state is unknown."
-      runbook: Documentation/troubleshoot.md#networkdriverdevicequarantined
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverdevicequarantined
   - alert: NetworkDriverDeviceUnhealthy
     expr: sum by (node, cause) (cilium_networkdriver_unhealthy_devices) > 0
     for: 5m
@@ -77,7 +77,7 @@ groups:
       severity: warning
     annotations:
       summary: "{{ $value }} devices on {{ $labels.node }} are unhealthy: {{ $labels.cause }}."
-      runbook: Documentation/troubleshoot.md#networkdriverdeviceunhealthy
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverdeviceunhealthy
   - alert: NetworkDriverPublicationStale
     expr: cilium_networkdriver_publication_failing == 1
     for: 5m
@@ -85,7 +85,7 @@ groups:
       severity: warning
     annotations:
       summary: "The ResourceSlices of {{ $labels.node }} cannot be updated, so the scheduler uses stale data."
-      runbook: Documentation/troubleshoot.md#networkdriverpublicationstale
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverpublicationstale
   - alert: NetworkDriverNotRegistered
     expr: cilium_networkdriver_registered == 0 unless cilium_networkdriver_awaiting_config == 1
     for: 5m
@@ -93,7 +93,7 @@ groups:
       severity: critical
     annotations:
       summary: "The agent on {{ $labels.node }} is not registered with kubelet; pods with claims do not start."
-      runbook: Documentation/troubleshoot.md#networkdrivernotregistered
+      runbook: Documentation/troubleshooting/alerts.md#networkdrivernotregistered
   - alert: NetworkDriverRuntimeAway
     expr: cilium_networkdriver_nri_connected == 0 unless cilium_networkdriver_awaiting_config == 1
     for: 5m
@@ -101,7 +101,7 @@ groups:
       severity: critical
     annotations:
       summary: "The agent on {{ $labels.node }} has no connection to the container runtime; pods with claims do not start."
-      runbook: Documentation/troubleshoot.md#networkdriverruntimeaway
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverruntimeaway
   - alert: NetworkDriverLastConfig
     expr: cilium_networkdriver_last_config == 1
     for: 15m
@@ -109,7 +109,7 @@ groups:
       severity: warning
     annotations:
       summary: "The agent on {{ $labels.node }} uses its last saved NodeConfig, because the API server has not responded."
-      runbook: Documentation/troubleshoot.md#networkdriverlastconfig
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverlastconfig
   - alert: NetworkDriverPrepareSlow
     expr: histogram_quantile(0.9, sum by (node, le) (rate(cilium_networkdriver_claim_operation_duration_seconds_bucket{operation="prepare",stage="none"}[15m]))) > 10
     for: 15m
@@ -117,7 +117,7 @@ groups:
       severity: warning
     annotations:
       summary: "One in ten claims on {{ $labels.node }} takes more than {{ $value | humanizeDuration }} to prepare."
-      runbook: Documentation/troubleshoot.md#networkdriverprepareslow
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverprepareslow
   - alert: NetworkDriverPrepareFails
     expr: sum by (node) (increase(cilium_networkdriver_claim_operations_total{operation="prepare",result="error"}[15m])) > 3
     for: 15m
@@ -125,7 +125,7 @@ groups:
       severity: warning
     annotations:
       summary: "Claims on {{ $labels.node }} repeatedly fail to be prepared."
-      runbook: Documentation/troubleshoot.md#networkdriverpreparefails
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverpreparefails
   - alert: NetworkDriverPodsWaitForAddresses
     expr: sum(increase(cilium_networkdriver_claim_operations_total{operation="prepare",result="waiting"}[15m])) > 3
     for: 15m
@@ -133,7 +133,7 @@ groups:
       severity: warning
     annotations:
       summary: "Pods keep waiting for an address, because their network is full or the address is taken."
-      runbook: Documentation/troubleshoot.md#networkdriverpodswaitforaddresses
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverpodswaitforaddresses
   - alert: NetworkDriverMovesFail
     expr: sum by (node, operation) (increase(cilium_networkdriver_moves_total{result="failure"}[15m])) > 3
     for: 15m
@@ -141,7 +141,7 @@ groups:
       severity: warning
     annotations:
       summary: "Devices on {{ $labels.node }} repeatedly fail to {{ $labels.operation }}."
-      runbook: Documentation/troubleshoot.md#networkdrivermovesfail
+      runbook: Documentation/troubleshooting/alerts.md#networkdrivermovesfail
   - alert: NetworkDriverPoolConflict
     expr: cilium_networkdriver_pool_conflicts > 0
     for: 15m
@@ -149,7 +149,7 @@ groups:
       severity: warning
     annotations:
       summary: "{{ $value }} devices on {{ $labels.node }} match more than one pool."
-      runbook: Documentation/troubleshoot.md#networkdriverpoolconflict
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverpoolconflict
   - alert: NetworkDriverPoolFull
     expr: sum by (pool) (cilium_networkdriver_pool_devices{state="free"}) == 0 and sum by (pool) (cilium_networkdriver_pool_devices{state="offered"}) > 0
     for: 30m
@@ -157,7 +157,7 @@ groups:
       severity: info
     annotations:
       summary: "Pool {{ $labels.pool }} has no free device on any node; new pods stay Pending."
-      runbook: Documentation/troubleshoot.md#networkdriverpoolfull
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverpoolfull
   - alert: NetworkDriverNetworkNearlyFull
     expr: sum by (network, family) (cilium_networkdriver_operator_network_addresses{state="free"}) / sum by (network, family) (cilium_networkdriver_operator_network_addresses) < 0.1
     for: 15m
@@ -165,7 +165,7 @@ groups:
       severity: warning
     annotations:
       summary: "Network {{ $labels.network }} has {{ $value | humanizePercentage }} of its {{ $labels.family }} addresses left."
-      runbook: Documentation/troubleshoot.md#networkdrivernetworknearlyfull
+      runbook: Documentation/troubleshooting/alerts.md#networkdrivernetworknearlyfull
   - alert: NetworkDriverClusterConfigRefused
     expr: sum by (state) (cilium_networkdriver_operator_cluster_configs{state!="active"}) > 0
     for: 15m
@@ -173,7 +173,7 @@ groups:
       severity: warning
     annotations:
       summary: "{{ $value }} ClusterConfigs are in state {{ $labels.state }}."
-      runbook: Documentation/troubleshoot.md#networkdriverclusterconfigrefused
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverclusterconfigrefused
   - alert: NetworkDriverNoLeader
     expr: (sum(cilium_networkdriver_operator_leader) or vector(0)) != 1
     for: 5m
@@ -181,7 +181,7 @@ groups:
       severity: warning
     annotations:
       summary: "The operator has {{ $value }} leaders instead of one."
-      runbook: Documentation/troubleshoot.md#networkdrivernoleader
+      runbook: Documentation/troubleshooting/alerts.md#networkdrivernoleader
   - alert: NetworkDriverAPIRetries
     expr: sum by (job) (rate(cilium_networkdriver_api_requests_total{result="retry"}[15m])) > 1
     for: 15m
@@ -189,4 +189,4 @@ groups:
       severity: warning
     annotations:
       summary: "{{ $labels.job }} retries {{ $value | humanize }} requests per second, because the API server is unavailable or busy."
-      runbook: Documentation/troubleshoot.md#networkdriverapiretries
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverapiretries

@@ -130,7 +130,8 @@ func startAgent(t *testing.T, set uint64) (ask func(line string) string, kill fu
 
 func TestAdviceAndCapabilitiesAreThePublishedOnes(t *testing.T) {
 	for file, line := range map[string]string{
-		"Documentation/requirements.md": removal, "install/helm/cilium-network-driver/values.yaml": capabilities,
+		"Documentation/installation/requirements.md":     removal,
+		"install/helm/cilium-network-driver/values.yaml": capabilities,
 	} {
 		text, err := os.ReadFile("../../../../../" + file)
 		require.NoError(t, err)
