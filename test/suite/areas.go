@@ -56,7 +56,7 @@ func clusters() []cluster {
 			{name: "operations", tests: []string{"TestBackup", "TestAlerts", "TestDeadRouter"}},
 			{name: "records", tests: []string{"TestRecovery", "TestBothWaysToJoin"}},
 			{name: "lan", tests: []string{
-				"TestLAN", "TestLANBehindRouter", "TestDHCPServerGuide",
+				"TestLAN", "TestLANBehindRouter", "TestDHCPServerGuide", "TestRenumberingGuide",
 				"TestFixedAddresses", "TestServicesWithIPTables", "TestSLAAC", "TestNodePath",
 			}},
 			{name: "ranges", tests: []string{"TestClusterRanges", "TestRanges"}},
