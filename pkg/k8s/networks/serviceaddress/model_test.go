@@ -85,9 +85,13 @@ func (c *cluster) disturb(mayRestore bool) {
 		c.note("%s loses its carrier for %s", p.Name, length/4)
 		p.carrierLostAt = c.now
 		p.carrierBackAt = c.now.Add(length / 4)
-	case 4, 5:
+	case 4:
 		c.note("%s is cut off from the LAN for %s", p.Name, length)
 		p.isolatedTill = end
+	case 5:
+		c.note("%s is cut off from the API server for %s, and from the LAN for half of that", p.Node, length)
+		p.node.awayUntil = end
+		p.isolatedTill = c.now.Add(length / 2)
 	case 6:
 		c.note("%s crashes for %s", who, length)
 		process.downUntil = end
@@ -111,7 +115,7 @@ func (c *cluster) disturb(mayRestore bool) {
 		}
 	case 11:
 		if mayRestore {
-			c.restore()
+			c.restore(pick(c, c.versions).status)
 		}
 	}
 }
@@ -135,11 +139,10 @@ func (c *cluster) stopAPI(length time.Duration) {
 	c.apiBackAt = c.now.Add(length)
 }
 
-// restore sets the status back to any earlier version. A restore takes at least ten seconds.
-func (c *cluster) restore() {
+// restore sets the status back to an earlier version. A restore takes at least ten seconds.
+func (c *cluster) restore(s Status) {
 	c.stopAPI(10*time.Second + tick)
 	c.run(10 * time.Second)
-	s := pick(c, c.versions).status
 	c.note("etcd is restored to holder=%s standby=%s term=%d leave=%s handshake=%s obstacle=%q former=%v", s.Holder.Name,
 		s.Standby.Name, s.Term%1_000_000, s.LeaveReason, s.Handshake, s.Obstacle, s.FormerNodes)
 	c.store(s)
@@ -161,9 +164,15 @@ func (c *cluster) staysWithNewPods() {
 	c.expect(!hasReadyHolder || c.moves == moves, neverMovesBack)
 }
 
+// staysInRestore skips a backup from a future that an earlier restore has undone. It also skips one in which the
+// present holder had to leave, because a restore brings that cause back too.
 func (c *cluster) staysInRestore() {
+	backup := pick(c, c.versions).status
+	if backup.Term > c.status().Term || (backup.Holder.Is(c.status().Holder) && backup.LeaveReason != "") {
+		return
+	}
 	moves := c.moves
-	c.restore()
+	c.restore(backup)
 	c.run(maxFault)
 	c.expect(c.moves == moves, keptInRestore)
 	holder := c.find(c.status().Holder)

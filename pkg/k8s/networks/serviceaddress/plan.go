@@ -105,8 +105,11 @@ func (p *planner) followClaimant() {
 	case isSelected && p.s.Obstacle != "":
 		p.s.FormerNodes = withFormerNode(p.s.FormerNodes, p.s.Holder.Node)
 		p.s.Holder = claimant.Pod
-	case !isSelected && (p.s.Obstacle != "" || !p.s.Holder.Exists()): // The term makes it yield.
+	case !isSelected: // The term makes it yield.
 		p.s.FormerNodes = withFormerNode(p.s.FormerNodes, p.Claimant.Node)
+	case p.s.Holder.Exists() && !p.s.Holder.Is(p.Claimant): // If the holder has the addresses too, it begins a later term.
+		p.s.FormerNodes = withFormerNode(p.s.FormerNodes, p.Claimant.Node)
+		return
 	default:
 		return
 	}

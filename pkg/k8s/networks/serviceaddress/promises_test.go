@@ -114,8 +114,8 @@ func (c *cluster) judgeMoment() {
 // judgeWinner checks what must follow a takeover.
 func (c *cluster) judgeWinner(winner *pod) {
 	for _, former := range c.pods {
-		if former.has && winner.last.added.After(former.last.added) && c.status().Term >= winner.node.term {
-			c.expect(c.within(staleTime, winner.last.added) || c.within(staleTime, former.last.away), formerYields)
+		if former.has && winner.node.term > former.node.term && c.status().Term >= winner.node.term {
+			c.expect(c.within(staleTime, time.UnixMilli(winner.node.term)) || c.within(staleTime, former.last.away), formerYields)
 		}
 	}
 	stale := c.learned

@@ -134,6 +134,13 @@ func Asks(s Status, node string) bool {
 	return s.Standby.Node == node && s.Holder.Exists() && s.Holder.Node != node
 }
 
+// MustLeave reports whether the holder has to give the addresses up now. It usually waits for its standby.
+func MustLeave(s Status) bool {
+	leavesAtOnce := s.LeaveReason == v2alpha1.MovePodDeselected || s.LeaveReason == v2alpha1.MoveWithdrawn
+	isAwaited := s.Handshake == v2alpha1.HandshakeAccepted || s.Handshake == v2alpha1.HandshakeRequested
+	return leavesAtOnce || (s.LeaveReason != "" && isAwaited)
+}
+
 // Nodes returns the nodes whose agents must follow the status.
 func Nodes(s Status) []string {
 	nodes := append([]string{s.Holder.Node, s.Standby.Node}, s.FormerNodes...)
@@ -186,8 +193,10 @@ func (a agent) asHolder() Decision {
 	switch {
 	case a.s.Term < a.Holding.Term: // etcd was restored.
 		return a.take(holder)
-	case a.mustLeave():
+	case MustLeave(a.s):
 		return a.remove()
+	case len(a.s.FormerNodes) > a.Memory.announced.formerNodes: // After a restore, such a node can have a later term.
+		return a.take(holder)
 	case a.Holding.IsDisturbed || a.Memory.announced != a.announcement():
 		return a.add()
 	case a.s.Handshake != v2alpha1.HandshakeRequested:
@@ -204,7 +213,7 @@ func (a agent) asHolder() Decision {
 func (a agent) asHolderWithoutAddresses() Decision {
 	holder := a.s.Holder
 	hasGivenUp := a.Memory.gaveUp.isRecent(a.s.Term, a.Now)
-	if hasGivenUp || a.HolderLink == LinkAbsent || a.mustLeave() || a.s.Handshake == v2alpha1.HandshakeRequested {
+	if hasGivenUp || a.HolderLink == LinkAbsent || MustLeave(a.s) || a.s.Handshake == v2alpha1.HandshakeRequested {
 		return a.stepDown(hasGivenUp)
 	}
 	if a.Memory.took.isRecent(a.s.Term, a.Now) && !a.Holding.Pod.Exists() {
@@ -218,16 +227,6 @@ func (a agent) asHolderWithoutAddresses() Decision {
 		return a.stepDown(false)
 	}
 	return a.take(holder)
-}
-
-// mustLeave reports whether the holder has to give the addresses up now. It usually waits for its standby.
-func (a agent) mustLeave() bool {
-	isAwaited := a.s.Handshake == v2alpha1.HandshakeAccepted || a.s.Handshake == v2alpha1.HandshakeRequested
-	return leavesAtOnce(a.s.LeaveReason) || (a.s.LeaveReason != "" && isAwaited)
-}
-
-func leavesAtOnce(reason v2alpha1.MoveCause) bool {
-	return reason == v2alpha1.MovePodDeselected || reason == v2alpha1.MoveWithdrawn
 }
 
 // stepDown frees the addresses. Only a holder that has really had them can tell the standby that no other pod has them.
@@ -344,7 +343,7 @@ func (a agent) take(pod Pod) Decision {
 	}
 	a.s.Term = max(a.s.Term+1, a.Holding.Term+1, a.Now.UnixMilli())
 	a.s.Obstacle = ""
-	a.Memory = Memory{took: deed{a.s.Term, a.Now}}
+	a.Memory = Memory{took: deed{a.s.Term, a.Now}, announced: announcement{formerNodes: len(a.s.FormerNodes)}}
 	return a.say("")
 }
 
