@@ -41,12 +41,16 @@ func (s sample) name() string { return filepath.Base(s.path) }
 
 // eachSample runs a subtest for every sample that matches the pattern, in every release.
 func eachSample(t *testing.T, pattern string, test func(*testing.T, sample)) {
-	dirs := "../../api/released/*/stored"
+	dirs := []string{"../../api/released/*/stored", "testdata/unreleased/stored"}
 	if *recordDir != "" {
-		dirs = *recordDir
+		dirs = []string{*recordDir}
 	}
-	paths, err := filepath.Glob(filepath.Join(dirs, pattern))
-	require.NoError(t, err)
+	var paths []string
+	for _, dir := range dirs {
+		found, err := filepath.Glob(filepath.Join(dir, pattern))
+		require.NoError(t, err)
+		paths = append(paths, found...)
+	}
 	require.NotEmpty(t, paths, "No sample matches %s.", pattern)
 	for _, path := range paths {
 		release := filepath.Base(filepath.Dir(filepath.Dir(filepath.Dir(path))))

@@ -14,6 +14,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/dhcp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/ipam/slaac"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claim/services"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/links"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/neighbor"
 )
@@ -59,10 +60,12 @@ func newAddressSteps(s shared, servers dhcp.Servers, probes dad.Probes, resolver
 	return []executor.AddressStep{leases, preventer, slaac.Step{Logger: s.Logger, Links: mover}}
 }
 
-func servicesParams(s shared, exec *executor.Executor, mover *links.Mover, probes dad.Probes) services.Params {
+func servicesParams(s shared, exec *executor.Executor, mover *links.Mover, probes dad.Probes,
+	reservations *pools.Reservations,
+) services.Params {
 	return services.Params{
 		Logger: s.Logger, Node: s.Config.NodeName, DB: s.Tables.DB, Allocations: s.Tables.Allocations,
-		Annotations: s.Watched.Annotations, NodeAddresses: hostnet.OwnAddresses(s.Logger),
+		Annotations: s.Watched.Annotations, NodeAddresses: hostnet.OwnAddresses(s.Logger), Reserved: reservations.Get,
 		Objects: s.API.ServiceAddresses, Executor: exec, Links: mover, Neighbors: neighbor.Asker{Logger: s.Logger},
 		Prober: dad.ServiceProber{Probes: probes, Events: s.Events},
 	}

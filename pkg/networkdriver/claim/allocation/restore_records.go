@@ -140,6 +140,9 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 		if err != nil {
 			c.left = true
 			reservation.InPod = true
+			if row != nil {
+				reservation.Pod = row.PodUID
+			}
 			r.Reservations.Make(name, reservation)
 			r.Addresses.Retain(claim.UID, name)
 			log.Warn("A device's claim status data is invalid; the device stays in its pod and may require manual cleanup",
@@ -364,8 +367,23 @@ func (r *Restorer) restore(c *podClaim, name string, data []byte) (*tables.DRAAl
 		PodName:        podName,
 		State:          state,
 		// Package services keeps only those that the pod's kernel confirms.
-		ServiceAddresses: record.ServiceAddresses,
+		ServiceAddresses: withoutOwn(record.ServiceAddresses, record.Config),
 	}, nil
+}
+
+// withoutOwn drops the records that name one of the device's own addresses, which the kernel would confirm.
+func withoutOwn(records types.ServiceAddresses, config types.DeviceConfig) types.ServiceAddresses {
+	if config.Joined == nil {
+		return nil
+	}
+	for _, record := range records {
+		for _, own := range config.Joined.Addresses {
+			if slices.Contains(record.Addresses, own) {
+				records = records.Without(record.Object)
+			}
+		}
+	}
+	return records
 }
 
 // user returns the name of the pod with this UID if the claim is reserved for it. former is true if the claim is now

@@ -49,7 +49,11 @@ func (e *Executor) targetOf(i podinterface.Interface, at podtraffic.Moment) podt
 // applyRules applies the rules in their order, and stops at the first failure. It returns the interface with the state
 // of the rules that have succeeded.
 func (e *Executor) applyRules(t podtraffic.Target) (podinterface.Interface, error) {
-	for _, rule := range e.deps.Rules {
+	return applyEach(e.deps.Rules, t)
+}
+
+func applyEach(rules []podtraffic.Rule, t podtraffic.Target) (podinterface.Interface, error) {
+	for _, rule := range rules {
 		if !rule.Applies(t) {
 			continue
 		}

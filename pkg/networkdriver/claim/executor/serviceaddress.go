@@ -35,19 +35,20 @@ func (e *Executor) AddServiceAddress(ctx context.Context, seen podinterface.Inte
 			return err
 		}
 	}
+	rules := e.settledRules(i)
 	i = i.With(func(r *tables.DRAAllocation) { r.ServiceAddresses = r.ServiceAddresses.With(a) })
 	if err := e.deps.Journal.Save(i.Stored(), true); err != nil {
 		return err
 	}
-	i, err = e.applyRules(e.targetOf(i, podtraffic.Addressing))
+	i, err = applyEach(rules, e.targetOf(i, podtraffic.Addressing))
 	if err := errors.Join(err, e.putMembers(i)); err != nil {
 		return err
 	}
 	return e.deps.Interfaces.AddServiceAddresses(i.Link(), a.Addresses)
 }
 
-// RemoveServiceAddress takes a Service's addresses from the interface, if it has them. Once it has succeeded, the pod
-// cannot answer for them, even through a raw socket.
+// RemoveServiceAddress takes a Service's addresses from the interface, if it has them. The rules follow, so that the pod
+// cannot answer for them through a raw socket.
 func (e *Executor) RemoveServiceAddress(ctx context.Context, seen podinterface.Interface, object string) error {
 	claim, err := e.Lock(ctx, seen.Stored().ClaimUID)
 	if err != nil {
@@ -59,12 +60,13 @@ func (e *Executor) RemoveServiceAddress(ctx context.Context, seen podinterface.I
 		return nil
 	}
 	record, _ := i.Stored().ServiceAddresses.Find(object)
+	rules := e.settledRules(i)
 	i = i.With(func(r *tables.DRAAllocation) { r.ServiceAddresses = r.ServiceAddresses.Without(object) })
 	if e.hasLiveLink(i) {
 		if err := e.removeFromLink(i, record.Addresses); err != nil {
 			return err
 		}
-		i, err = e.applyRules(e.targetOf(i, podtraffic.Addressing))
+		i, err = applyEach(rules, e.targetOf(i, podtraffic.Addressing))
 		if err != nil {
 			return err
 		}
@@ -74,6 +76,12 @@ func (e *Executor) RemoveServiceAddress(ctx context.Context, seen podinterface.I
 		e.log.Warn("Cannot record on the node that a pod has lost a Service's address", "pod", i.Stored().Pod(), "error", err)
 	}
 	return e.putMembers(i)
+}
+
+// settledRules leaves out those whose update is due anyway. Such a rule may not have fetched what it needs, and a policy
+// would then block the pod.
+func (e *Executor) settledRules(i podinterface.Interface) []podtraffic.Rule {
+	return slices.DeleteFunc(slices.Clone(e.deps.Rules), func(rule podtraffic.Rule) bool { return e.RuleOutdated(rule, i) })
 }
 
 func (e *Executor) hasLiveLink(i podinterface.Interface) bool {

@@ -46,12 +46,18 @@ func (f *follower) act(ctx context.Context, object *address, d serviceaddress.De
 	}
 	switch d.Action {
 	case serviceaddress.Add:
-		return f.add(ctx, object, i)
+		err := f.add(ctx, object, i)
+		f.failedAdds.note(d.Pod, err)
+		return err
 	case serviceaddress.Test:
 		f.tested = serviceaddress.Result{Pod: d.Pod, Failure: f.test(ctx, object.Status, d.Pod, i)}
 		return nil
 	}
-	obstacle, err := f.check(ctx, object.Status, i, d.Probes)
+	obstacle := f.failedAdds.obstacleFor(d.Pod)
+	var err error
+	if obstacle == "" {
+		obstacle, err = f.check(ctx, object.Status, i, d.Probes)
+	}
 	if err == nil {
 		f.checked = serviceaddress.Result{Pod: d.Pod, Failure: problem.Truncate(obstacle, maxObstacleLen)}
 	}
@@ -96,10 +102,10 @@ func (f *follower) add(ctx context.Context, object *address, i podinterface.Inte
 	}
 	isNew := !f.holding.exists()
 	f.holding = holdingOf(i)
-	f.holding.isConfirmed = true
 	if err := f.Executor.AddServiceAddress(ctx, i, record); err != nil {
 		return fmt.Errorf("give the addresses to pod %s: %w", i.Stored().Pod(), err)
 	}
+	f.holding.isConfirmed = true
 	f.announce(i, record)
 	if isNew {
 		f.Logger.Info("A pod has taken the address of a Service",

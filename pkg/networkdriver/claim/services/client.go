@@ -5,6 +5,7 @@ package services
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 
@@ -20,22 +21,27 @@ import (
 
 // Client implements [Objects]. It has a rate limit of its own, so that a burst of pods cannot delay a move.
 type Client struct {
-	log    *slog.Logger
-	custom rest.Interface
+	log *slog.Logger
+	// watches shares the agent's HTTP/2 connection, which lasts for up to 45 seconds after its API server has died with
+	// the holder's node. requests uses HTTP/1.1, so that the attempt after a timeout connects again.
+	watches, requests rest.Interface
 }
 
 // NewClient returns a client for the API server in config.
 func NewClient(log *slog.Logger, config *rest.Config) (*Client, error) {
-	custom, _, err := client.NewCustom(client.WithPriority(config))
-	if err != nil {
+	config = client.WithPriority(config)
+	watches, _, watchesErr := client.NewCustom(config)
+	config.NextProtos = []string{"http/1.1"}
+	requests, _, requestsErr := client.NewCustom(config)
+	if err := errors.Join(watchesErr, requestsErr); err != nil {
 		return nil, fmt.Errorf("create the client for the addresses of Services: %w", err)
 	}
-	return &Client{log: log, custom: custom}, nil
+	return &Client{log: log, watches: watches, requests: requests}, nil
 }
 
 // Follow implements [Objects].
 func (c *Client) Follow(ctx context.Context, name string, changed func(*address)) {
-	requests := cache.NewFilteredListWatchFromClient(c.custom, v2alpha1.AddressResource, metav1.NamespaceAll,
+	requests := cache.NewFilteredListWatchFromClient(c.watches, v2alpha1.AddressResource, metav1.NamespaceAll,
 		func(*metav1.ListOptions) {})
 	follower := client.Follower[*address]{
 		Logger: c.log.With("addressObject", name), What: "the address of a Service", Name: name, Changed: changed,
@@ -49,7 +55,7 @@ func (c *Client) Follow(ctx context.Context, name string, changed func(*address)
 // Get implements [Objects].
 func (c *Client) Get(ctx context.Context, name string) (*address, error) {
 	object := &address{}
-	err := c.custom.Get().Resource(v2alpha1.AddressResource).Name(name).Do(ctx).Into(object)
+	err := c.requests.Get().Resource(v2alpha1.AddressResource).Name(name).Do(ctx).Into(object)
 	if apierrors.IsNotFound(err) {
 		return nil, nil
 	}
@@ -59,6 +65,6 @@ func (c *Client) Get(ctx context.Context, name string) (*address, error) {
 // UpdateStatus implements [Objects].
 func (c *Client) UpdateStatus(ctx context.Context, object *address) (*address, error) {
 	updated := &address{}
-	request := c.custom.Put().Resource(v2alpha1.AddressResource).Name(object.Name).SubResource("status")
+	request := c.requests.Put().Resource(v2alpha1.AddressResource).Name(object.Name).SubResource("status")
 	return updated, request.Body(object).Do(ctx).Into(updated)
 }

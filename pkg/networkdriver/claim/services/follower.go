@@ -34,6 +34,7 @@ type follower struct {
 	memory          serviceaddress.Memory
 	tested, checked serviceaddress.Result
 	holding         holding
+	failedAdds      failedAdds
 	listener        listener
 	failing         logging.Problems[string]
 }
@@ -80,6 +81,7 @@ func (f *follower) run(ctx context.Context) {
 		var seen version
 		seen, wake.object = f.latest.Get()
 		_, wake.rows = f.Allocations.AllWatch(f.DB.ReadTxn())
+		_, wake.reserved = f.Reserved()
 		status := f.statusOf(seen.object)
 		if !f.holding.exists() && !slices.Contains(serviceaddress.Nodes(status), f.Node) {
 			var isRetired bool
@@ -147,8 +149,8 @@ func (f *follower) describeNode(ctx context.Context, object *address, status ser
 
 // wakers are the reasons to decide again. Each may be zero.
 type wakers struct {
-	object, rows, hearing, annotations <-chan struct{}
-	at                                 time.Time
+	object, rows, reserved, hearing, annotations <-chan struct{}
+	at                                           time.Time
 }
 
 func (w wakers) wait(ctx context.Context) {
@@ -159,6 +161,7 @@ func (w wakers) wait(ctx context.Context) {
 	select {
 	case <-w.object:
 	case <-w.rows:
+	case <-w.reserved:
 	case <-w.hearing:
 	case <-w.annotations:
 	case <-due:

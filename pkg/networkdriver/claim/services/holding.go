@@ -23,13 +23,15 @@ type holding struct {
 	namespace string
 	pod       kubetypes.UID
 	id        string
-	// isConfirmed is false for a record of the agent's previous run, until the kernel shows one of its addresses. Such a
-	// record can be outdated, or come from a claim's status.
+	// isConfirmed is false until the agent has added the addresses, or the kernel shows all of them. A record of the
+	// agent's previous run can be outdated, or be forged in a claim's status.
 	isConfirmed bool
 
 	// announcedFor is the link as it was at the last announcement, and repeats has the times of the next ones.
 	announcedFor linkIdentity
 	repeats      []time.Time
+	// hadPendingRules is true if outdated rules may have dropped that announcement.
+	hadPendingRules bool
 	// isIncomplete is true if the last inspection has missed an address.
 	isIncomplete   bool
 	nextInspection time.Time
@@ -89,13 +91,14 @@ func (f *follower) describeHolding() serviceaddress.Holding {
 	}
 	if !f.holding.isConfirmed {
 		count, err := f.Links.CountAddresses(i.Link(), record.Addresses)
-		if err == nil && count == 0 {
+		if err == nil && count < len(record.Addresses) {
 			described.Link = serviceaddress.LinkAbsent
 			return described
 		}
 		f.holding.isConfirmed = err == nil
 	}
-	described.IsDisturbed = f.holding.isIncomplete || f.holding.announcedFor != identityOf(i.Link())
+	haveRulesSettled := f.holding.hadPendingRules && len(i.Stored().PendingRules) == 0
+	described.IsDisturbed = f.holding.isIncomplete || haveRulesSettled || f.holding.announcedFor != identityOf(i.Link())
 	return described
 }
 
@@ -103,6 +106,7 @@ func (f *follower) describeHolding() serviceaddress.Holding {
 func (f *follower) announce(i podinterface.Interface, record types.ServiceAddress) {
 	now := time.Now()
 	f.holding.announcedFor = identityOf(i.Link())
+	f.holding.hadPendingRules = len(i.Stored().PendingRules) > 0
 	f.holding.repeats = []time.Time{now.Add(time.Second), now.Add(3 * time.Second)}
 	f.holding.isIncomplete = false
 	f.holding.nextInspection = now.Add(inspectionInterval)

@@ -27,6 +27,12 @@ func (k *Keeper) interfaceOf(object *address, pod serviceaddress.Pod) (podinterf
 			return i, linkOf(i)
 		}
 	}
+	reserved, _ := k.Reserved()
+	for _, device := range reserved {
+		if device.Pod == kubetypes.UID(pod.UID) { // The device has no row, but may still answer in its pod.
+			return podinterface.Interface{}, serviceaddress.LinkUnknown
+		}
+	}
 	return podinterface.Interface{}, serviceaddress.LinkAbsent
 }
 

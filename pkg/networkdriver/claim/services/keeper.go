@@ -23,6 +23,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/serviceaddress"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pod/neighbor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables/podinterface"
@@ -74,6 +75,8 @@ type Params struct {
 	Allocations statedb.Table[*tables.DRAAllocation]
 	// Annotations returns those of the NodeConfig, and a channel that is closed when they change.
 	Annotations func() (map[string]string, <-chan struct{})
+	// Reserved returns the devices that the agent could not restore, and a channel that is closed when they change.
+	Reserved func() (pools.Reserved, <-chan struct{})
 	// NodeAddresses returns the addresses of the node's own interfaces.
 	NodeAddresses func() ([]netip.Addr, error)
 

@@ -21,7 +21,7 @@ type ServiceProber struct {
 // FindOwner describes another host that keeps the row's interface from taking the addresses, or returns "".
 func (p ServiceProber) FindOwner(ctx context.Context, row *tables.DRAAllocation, addresses []netip.Prefix,
 ) (string, error) {
-	mode := row.Config.Detection()
+	mode := row.Config.Joined.Detection
 	if mode == v2alpha1.DetectionOff {
 		return "", nil
 	}
