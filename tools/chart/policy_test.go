@@ -229,6 +229,7 @@ func (c *cluster) testPolicies(t *testing.T) {
 		require.NoError(t, c.updateAddress(t, c.objects, "192.0.2.20", "worker2", false))
 		require.NoError(t, c.updateAddress(t, c.objects, "192.0.2.20", "worker2", true))
 		c.checkSharedAddress(t, agent)
+		c.checkServiceAddress(t, agent)
 		require.NoError(t, applyDevices(t, agent, own, ourEntry))
 		require.NoError(t, applyDevices(t, agent, own, "[]"), "and back")
 		require.NoError(t, applyDevices(t, agent, own, ourEntry))

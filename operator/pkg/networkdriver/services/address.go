@@ -5,10 +5,13 @@ package services
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/services/addresses"
@@ -24,6 +27,7 @@ const (
 type addressKeeper interface {
 	Watch(ctx context.Context, changed func(cache.ObjectName)) error
 	Sync(ctx context.Context, name cache.ObjectName, service addresses.Service) (addresses.Result, error)
+	LastTarget(ctx context.Context, name cache.ObjectName) (network string, _ labels.Selector, _ error)
 }
 
 // syncAddress brings the Service's own addresses up to date, and reports on them.
@@ -41,6 +45,24 @@ func (c *controller) syncAddress(ctx context.Context, service *corev1.Service, t
 	}
 	c.syncAgain(name, result.Again)
 	return err
+}
+
+// syncInvalid is for a Service that gets no endpoints.
+func (c *controller) syncInvalid(ctx context.Context, service *corev1.Service, slices []*discoveryv1.EndpointSlice) error {
+	name := cache.MetaObjectToName(service)
+	network, selector, err := c.addresses.LastTarget(ctx, name)
+	if err != nil {
+		return err
+	}
+	if selector == nil || service.Annotations[serviceaddress.Annotation] == "" {
+		return errors.Join(c.releaseAddress(ctx, name), c.remove(ctx, name, slices))
+	}
+	last := target{network, selector}
+	watch, err := c.watch(ctx, name, last)
+	if err == nil && watch.synced() {
+		err = c.syncAddress(ctx, service, last, watch)
+	}
+	return errors.Join(err, c.deleteSlices(ctx, name, slices))
 }
 
 // releaseAddress frees the addresses of a Service that is deleted, or has lost its annotations.

@@ -29,7 +29,6 @@ import (
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/fairqueue"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/k8s/networks/serviceaddress"
 )
 
 const (
@@ -175,8 +174,8 @@ func (c *controller) work(ctx context.Context) {
 	}
 }
 
-// sync brings the addresses and the EndpointSlices of one Service up to date. An invalid Service keeps its addresses
-// where they are, so that a typo takes nothing from its clients.
+// sync brings the addresses and the EndpointSlices of one Service up to date. The addresses of an invalid Service
+// keep following its former pods, so that a typo takes nothing from their clients.
 func (c *controller) sync(ctx context.Context, name cache.ObjectName) error {
 	slices := indexed[*discoveryv1.EndpointSlice](c.slices, byService, name.String())
 	obj, _, err := c.services.GetStore().GetByKey(name.String())
@@ -190,10 +189,7 @@ func (c *controller) sync(ctx context.Context, name cache.ObjectName) error {
 	t, err := targetOf(service)
 	if err != nil {
 		c.warnWhileItHolds(service, reasonInvalidService, "The Service gets no endpoints: "+err.Error())
-		if service.Annotations[serviceaddress.Annotation] == "" {
-			return errors.Join(c.releaseAddress(ctx, name), c.remove(ctx, name, slices))
-		}
-		return c.remove(ctx, name, slices)
+		return c.syncInvalid(ctx, service, slices)
 	}
 	watch, err := c.watch(ctx, name, t)
 	if err != nil || !watch.synced() {
@@ -292,6 +288,12 @@ func (c *controller) remove(ctx context.Context, name cache.ObjectName, slices [
 		w.stop()
 		delete(c.namespaces, name.Namespace)
 	}
+	c.mu.Unlock()
+	return c.deleteSlices(ctx, name, slices)
+}
+
+func (c *controller) deleteSlices(ctx context.Context, name cache.ObjectName, slices []*discoveryv1.EndpointSlice) error {
+	c.mu.Lock()
 	delete(c.staleSince, name)
 	c.mu.Unlock()
 	c.reconciler.DeleteService(name.Namespace, name.Name)

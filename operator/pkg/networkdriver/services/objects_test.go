@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/services/addresses"
@@ -57,4 +58,8 @@ func (noAddresses) Watch(context.Context, func(cache.ObjectName)) error { return
 
 func (noAddresses) Sync(context.Context, cache.ObjectName, addresses.Service) (addresses.Result, error) {
 	return addresses.Result{}, nil
+}
+
+func (noAddresses) LastTarget(context.Context, cache.ObjectName) (string, labels.Selector, error) {
+	return "", nil, nil
 }

@@ -37,6 +37,9 @@ const byService = "service"
 // a change of its network, or the end of another holder or of a node.
 const recheckInterval = 10 * time.Second
 
+// restoreTime is how long a restored address waits for its Service.
+const restoreTime = time.Hour
+
 // Service is an annotated Service. The zero value stands for one that is deleted, or has lost its annotations.
 type Service struct {
 	// Requested is the value of [serviceaddress.Annotation].
@@ -121,15 +124,30 @@ func (c *Controller) Watch(ctx context.Context, changed func(toolscache.ObjectNa
 	return err
 }
 
+func (c *Controller) objectsOf(ctx context.Context, name toolscache.ObjectName) ([]address, error) {
+	list := &v2alpha1.CiliumNetworkDriverAddressList{}
+	err := c.client.List(ctx, list, client.MatchingFields{byService: name.String()})
+	return list.Items, err
+}
+
+// LastTarget returns where the Service's addresses are. The selector is nil if it has none.
+func (c *Controller) LastTarget(ctx context.Context, name toolscache.ObjectName,
+) (network string, _ labels.Selector, _ error) {
+	objects, err := c.objectsOf(ctx, name)
+	for _, o := range objects {
+		if len(o.Status.Addresses) > 0 {
+			selector, err := labels.Parse(o.Status.Selector)
+			return o.Spec.Network, selector, err
+		}
+	}
+	return "", nil, err
+}
+
 // Sync brings the objects of one Service up to date. The result is valid also after an error.
 func (c *Controller) Sync(ctx context.Context, name toolscache.ObjectName, service Service) (r Result, _ error) {
-	list := &v2alpha1.CiliumNetworkDriverAddressList{}
-	if err := c.client.List(ctx, list, client.MatchingFields{byService: name.String()}); err != nil {
+	objects, err := c.objectsOf(ctx, name)
+	if err != nil || (len(objects) == 0 && service.Requested == "") {
 		return r, err
-	}
-	objects := list.Items
-	if len(objects) == 0 && service.Requested == "" {
-		return r, nil
 	}
 	var pods []Pod
 	if service.Pods != nil {
@@ -155,7 +173,23 @@ func (c *Controller) Sync(ctx context.Context, name toolscache.ObjectName, servi
 			return r, ignoreStale(err)
 		}
 	}
+	if end := endOfRestore(objects); wanted.first() == "" && time.Now().Before(end) {
+		r.syncAgain(end)
+		return r, nil
+	}
 	return r, c.release(ctx, objects, wanted)
+}
+
+// endOfRestore returns until when objects from a backup wait for their Service and its network, or zero. A backup has no
+// status.
+func endOfRestore(objects []address) (end time.Time) {
+	for _, o := range objects {
+		if !equality.Semantic.DeepEqual(o.Status, serviceaddress.Status{}) {
+			return time.Time{}
+		}
+		end = o.CreationTimestamp.Add(restoreTime)
+	}
+	return end
 }
 
 // anyOtherHolder reports whether a former first address still has a holder, which may also have the new one's partner.

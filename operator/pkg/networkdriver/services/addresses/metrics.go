@@ -16,9 +16,8 @@ import (
 
 // Metrics outlive the terms. Only the leader has the gauge, so that a former one does not export what it saw last.
 type Metrics struct {
-	moves    *prometheus.CounterVec
-	services *prometheus.Desc
-	term     atomic.Pointer[term]
+	moves *prometheus.CounterVec
+	term  atomic.Pointer[term]
 }
 
 // term reads the leader's cache until the context ends.
@@ -29,14 +28,18 @@ type term struct {
 
 // NewMetrics returns the metrics, which are one collector.
 func NewMetrics() *Metrics {
-	const prefix = "cilium_networkdriver_operator_"
-	return &Metrics{
-		moves: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: prefix + "service_address_moves_total", Help: "Moves of the addresses of Services to a pod, by cause.",
-		}, []string{"cause"}),
-		services: prometheus.NewDesc(prefix+"service_addresses",
-			"Services with an address, by the state of its holder (ready, unready, none).", []string{"holder"}, nil),
-	}
+	return &Metrics{moves: prometheus.NewCounterVec(prometheus.CounterOpts{
+		Namespace: "cilium", Subsystem: "networkdriver_operator", Name: "service_address_moves_total",
+		Help: "Moves of the addresses of Services to a pod, by cause.",
+	}, []string{"cause"})}
+}
+
+// newServicesGauge returns the gauge for one scrape.
+func newServicesGauge() *prometheus.GaugeVec {
+	return prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Namespace: "cilium", Subsystem: "networkdriver_operator", Name: "service_addresses",
+		Help: "Services with an address, by the state of its holder (ready, unready, none).",
+	}, []string{"holder"})
 }
 
 func (m *Metrics) follow(ctx context.Context, cache client.Reader) { m.term.Store(&term{ctx, cache}) }
@@ -46,7 +49,7 @@ func (m *Metrics) countMove(cause v2alpha1.MoveCause) { m.moves.WithLabelValues(
 // Describe implements [prometheus.Collector].
 func (m *Metrics) Describe(to chan<- *prometheus.Desc) {
 	m.moves.Describe(to)
-	to <- m.services
+	newServicesGauge().Describe(to)
 }
 
 // Collect implements [prometheus.Collector].
@@ -69,7 +72,9 @@ func (m *Metrics) Collect(to chan<- prometheus.Metric) {
 			counts["none"]++
 		}
 	}
+	services := newServicesGauge()
 	for state, count := range counts {
-		to <- prometheus.MustNewConstMetric(m.services, prometheus.GaugeValue, count, state)
+		services.WithLabelValues(state).Set(count)
 	}
+	services.Collect(to)
 }

@@ -25,6 +25,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
+// oneOfEachFamily is how many addresses a Service can request.
+const oneOfEachFamily = 2
+
 // errCacheLags means that an object of the Service exists, and that the cache does not have it yet.
 var errCacheLags = errors.New("the cache lacks an address of the Service")
 
@@ -191,7 +194,7 @@ func checkNewAddresses(network *v2alpha1.CiliumNetworkDriverNetwork) error {
 	return nil
 }
 
-// checkLimit does not count the Service's present addresses, so that one can be replaced at the limit.
+// checkLimit does not count one former set of the Service's own addresses, so that it can be replaced at the limit.
 func checkLimit(ctx context.Context, reader client.Reader, name toolscache.ObjectName, network string, wanted int) error {
 	list := &v2alpha1.CiliumNetworkDriverAddressList{}
 	err := reader.List(ctx, list, client.MatchingLabels{v2alpha1.LabelNetwork: network},
@@ -199,10 +202,17 @@ func checkLimit(ctx context.Context, reader client.Reader, name toolscache.Objec
 	if err != nil {
 		return fmt.Errorf("count the addresses of Services in network %s: %w", network, err)
 	}
-	for _, o := range list.Items {
-		if o.Spec.Namespace == name.Namespace && o.Spec.Service != name.Name {
+	own := 0
+	for i := range list.Items {
+		if o := &list.Items[i]; serviceOf(o) == name {
+			own++
+		} else if o.Spec.Namespace == name.Namespace {
 			wanted++
 		}
+	}
+	if own > oneOfEachFamily {
+		return refusalError{problem.Errorf("the Service's former addresses are not free yet").
+			Fix("wait, or ask an administrator to run kubectl ndev status")}
 	}
 	if wanted > claimconfig.MaxServiceAddresses {
 		return refusalError{problem.Errorf("the Services of a namespace can have at most %d addresses in network %s",
