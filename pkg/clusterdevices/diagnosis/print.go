@@ -131,6 +131,7 @@ func (p page) interfaces(claims []ClaimState, all bool) {
 		for _, d := range c.Devices {
 			if u := d.Use; u != nil && u.Message != "" && (all || len(u.Notes) > 0) {
 				p.line("  %s: %s", cmp.Or(addressesOf(u), d.Device), advice.Name(u.Message))
+				p.services("    Holds:", u)
 				p.limit("    Limit:", u)
 				p.notes("    Note:", u)
 			}
@@ -156,6 +157,14 @@ func (p page) limit(label string, u *inventory.Use) {
 func (p page) notes(label string, u *inventory.Use) {
 	for _, n := range u.Notes {
 		p.line("%s %s (%s): %s", label, advice.Name(n.Condition), advice.Name(n.Reason), advice.Name(n.Message))
+	}
+}
+
+func (p page) services(label string, u *inventory.Use) {
+	for _, held := range u.ServiceAddresses {
+		for _, address := range held.Addresses {
+			p.line("%s %s of Service %s", label, address.Addr(), advice.Name(held.Service))
+		}
 	}
 }
 
@@ -230,6 +239,7 @@ func (p page) device(d *inventory.ListedDevice) {
 	if u := d.Use; u.Network != "" || u.VLAN != 0 {
 		p.line("            network %s, VLAN %d", cmp.Or(u.Network, "-"), u.VLAN)
 	}
+	p.services("            holds", d.Use)
 	p.limit("            limit", d.Use)
 	if settings := d.Use.Settings; len(settings) > 0 {
 		p.line("            settings %s", strings.Join(settings, " "))

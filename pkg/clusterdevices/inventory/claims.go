@@ -105,6 +105,7 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 	r := claimdevices.ReadRecord(s)
 	c := &r.Config
 	u.Network = intern(c.Network)
+	u.ServiceAddresses = r.ServiceAddresses
 	u.Settings = settingsOf(c)
 	if c.PFShare != nil {
 		u.vf = c.PFShare.VF

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimconfig"
 )
 
 // APIVersion is the apiVersion in JSON and YAML output.
@@ -106,6 +107,8 @@ type Use struct {
 	Addresses []string `json:"addresses,omitempty"`
 	// Learned are the interface's addresses from SLAAC, which are no endpoints.
 	Learned []string `json:"learned,omitempty"`
+	// ServiceAddresses are the addresses of Services that the interface holds.
+	ServiceAddresses claimconfig.ServiceAddresses `json:"serviceAddresses,omitempty"`
 	// DNSServers are those that the interface's DHCP lease offers.
 	DNSServers []string `json:"dnsServers,omitempty"`
 	// Network is the network that the device has joined.

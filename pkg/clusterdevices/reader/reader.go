@@ -158,6 +158,15 @@ func (r *Reader) AddressesOf(ctx context.Context, network string, visit func(*v2
 	}, visit)
 }
 
+// ServiceAddresses visits the addresses of Services.
+func (r *Reader) ServiceAddresses(ctx context.Context, visit func(*v2alpha1.CiliumNetworkDriverAddress)) error {
+	list := r.customList(v2alpha1.AddressResource, &v2alpha1.CiliumNetworkDriverAddressList{})
+	return each(ctx, "Addresses", nil, func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+		o.LabelSelector = v2alpha1.LabelService
+		return list(ctx, o)
+	}, visit)
+}
+
 // Addresses visits the addresses of a node.
 func (r *Reader) Addresses(ctx context.Context, node string, visit func(*v2alpha1.CiliumNetworkDriverAddress)) error {
 	list := r.customList(v2alpha1.AddressResource, &v2alpha1.CiliumNetworkDriverAddressList{})

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/cilium/networkdriver/pkg/clusterdevices/holders"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/outdated"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
@@ -79,6 +80,8 @@ type Description struct {
 	Retain string `json:"retain,omitempty"`
 	Pods   []Pod  `json:"pods"`
 	Nodes  []Node `json:"nodes"`
+	// Services are those that have an address on the network.
+	Services []holders.Service `json:"services,omitempty"`
 	// Usage tells what a pod needs to join, in several lines.
 	Usage  string   `json:"usage,omitempty"`
 	Unread []string `json:"unread,omitempty"`

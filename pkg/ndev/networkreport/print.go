@@ -12,6 +12,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/cilium/networkdriver/pkg/clusterdevices/holders"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
@@ -153,6 +154,7 @@ func (d *Description) Print(w io.Writer, wide bool) error {
 	p.row("Pods: " + pods)
 	p.pods(d.Pods)
 	p.outdated(d.Pods)
+	p.services(d.Services)
 	fmt.Fprint(p.table, "\n", d.Usage) // It has only names that the API server has validated.
 	return p.flush()
 }
@@ -205,5 +207,24 @@ func (p page) pods(pods []Pod) {
 		return pod.State != "Attached" && pod.State != "Moved" && advice.IsName(pod.Name)
 	}); i >= 0 {
 		p.row(`  "kubectl ndev pod ` + pods[i].Namespace + "/" + pods[i].Name + `" explains that pod's state.`)
+	}
+}
+
+func (p page) services(services []holders.Service) {
+	if len(services) == 0 {
+		return
+	}
+	p.row()
+	p.row(fmt.Sprint("Services with an address: ", len(services)))
+	p.row("  SERVICE", "ADDRESSES", "HOLDER", "NODE", "STANDBY", "NODE")
+	for _, s := range services {
+		p.row("  "+s.Namespace+"/"+s.Name, strings.Join(s.Addresses, ","), s.Holder.Name, s.Holder.Node,
+			s.Standby.Name, s.Standby.Node)
+	}
+	for _, s := range services {
+		if !s.Trouble.IsEmpty() {
+			p.row("  Trouble: " + s.Trouble.Cause)
+			p.row("    Fix: " + s.Trouble.Fix)
+		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/holders"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/outdated"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
@@ -139,6 +140,11 @@ func Describe(ctx context.Context, read *reader.Reader, name string, scope Scope
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Interface, b.Interface))
 	})
 	e.Usage = s.usage(ctx, e)
+	if s.hidden == nil {
+		var err error
+		e.Services, err = holders.Read(ctx, read, func(service holders.Service) bool { return service.Network == name })
+		s.wasRead("the addresses of Services", err)
+	}
 	e.Unread = s.unread
 	if !s.outage.IsEmpty() {
 		e.Trouble = s.outage

@@ -184,7 +184,7 @@ func (c *Cluster) reviewStaticRanges(ctx context.Context, r *Review) error {
 		a := held.Spec
 		addr, _ := netip.ParseAddr(a.Address)
 		if a.State != v2alpha1.AddressReleased && noLongerStatic.Contains(addr) && managed.Contains(addr) {
-			r.Unreserved = append(r.Unreserved, fmt.Sprintf("%s (pod %s/%s)", addr, a.Namespace, a.Pod.Name))
+			r.Unreserved = append(r.Unreserved, fmt.Sprintf("%s (%s)", addr, a.DescribeOwner()))
 		}
 	})
 }

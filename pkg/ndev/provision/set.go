@@ -268,12 +268,12 @@ func (c *Cluster) checkHeldAddresses(ctx context.Context, before, after *network
 	err := c.read.AddressesOf(ctx, after.Name, func(held *v2alpha1.CiliumNetworkDriverAddress) {
 		a := held.Spec
 		addr, _ := netip.ParseAddr(a.Address)
-		holder := fmt.Sprintf("%s (pod %s/%s)", addr, a.Namespace, a.Pod.Name)
+		holder := fmt.Sprintf("%s (%s)", addr, a.DescribeOwner())
 		isGateway := func(s v2alpha1.NetworkSubnet) bool { return s.Gateway == a.Address }
 		switch had, has := subnetAround(&before.Spec, addr), subnetAround(&after.Spec, addr); {
 		case a.State == v2alpha1.AddressReleased:
 		case slices.ContainsFunc(after.Spec.Subnets, isGateway):
-			refusal = fmt.Sprintf("pod %s/%s has the address %s; delete that pod first", a.Namespace, a.Pod.Name, addr)
+			refusal = fmt.Sprintf("%s has the address %s; delete it first", a.DescribeOwner(), addr)
 		case had.IsValid() && !has.IsValid():
 			cutOff = append(cutOff, holder)
 		case had.Bits() > has.Bits():

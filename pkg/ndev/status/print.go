@@ -31,6 +31,13 @@ func (s *Status) Print(w io.Writer, wide bool) error {
 		row("Networks", "%d/%d ready on all their nodes", s.Networks.Ready, s.Networks.All)
 	}
 	row("Pods", "%d/%d work with their devices", s.Pods.Ready, s.Pods.All)
+	for i, service := range s.Services {
+		if i == maxPrinted && !wide {
+			row("Address", "add -o wide for %d more", len(s.Services)-i)
+			break
+		}
+		row("Address", "%s: %s", service.Subject(), service.Holder)
+	}
 	switch {
 	case len(s.Problems) > 0:
 	case s.Namespace != "":

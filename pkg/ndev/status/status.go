@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/holders"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 	"github.com/cilium/networkdriver/pkg/ndev/networkreport"
@@ -34,6 +35,8 @@ type Status struct {
 	Ranges    *Ranges  `json:"ranges,omitempty"`
 	// Pods counts those that ask for devices.
 	Pods Count `json:"pods"`
+	// Services are those that have an address on a network.
+	Services []holders.Service `json:"services,omitempty"`
 	// Problems has the worst first.
 	Problems []*Problem `json:"problems"`
 }
@@ -110,6 +113,7 @@ func Read(ctx context.Context, read *reader.Reader, scope networkreport.Scope, n
 	if scope.AllNamespaces {
 		s.Agents.discount(found.lockedOut)
 	}
+	s.Services = found.checkServices(ctx, read, scope, now)
 	for _, what := range overview.Unread() {
 		found.add(unread(what))
 	}
