@@ -35,6 +35,7 @@ import (
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/services"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver"
@@ -82,7 +83,7 @@ func metrics(t *testing.T) map[string][]string { return metricsWith(t, true) }
 func metricsWith(t *testing.T, namesInMetrics bool) map[string][]string {
 	t.Helper()
 	all := map[string][]string{}
-	for _, cells := range [][]cell.Cell{{networkdriver.Cell}, {config.Cell(config.DefaultConfig()), networks.Cell}} {
+	for _, cells := range [][]cell.Cell{{networkdriver.Cell}, {config.Cell(config.DefaultConfig()), networks.Cell, services.Cell}} {
 		opts := hive.DefaultOptions()
 		opts.ModulePrivateProviders = cell.ModulePrivateProviders{
 			func(jobs job.Registry, health cell.Health, log *slog.Logger, id cell.ModuleID) job.Group {
@@ -358,7 +359,11 @@ func TestAlerts(t *testing.T) {
 				pods("SlowLink", "false", 3)},
 			{pods("GatewaySilent", "false", 1)},
 		},
-		"NetworkDriverPodsUnhealthy":     {{pods("GatewaySilent", "false", 1)}, {pods("InterfaceDown", "true", 1)}},
+		"NetworkDriverPodsUnhealthy": {{pods("GatewaySilent", "false", 1)}, {pods("InterfaceDown", "true", 1)}},
+		"NetworkDriverServiceAddressUnready": {
+			{constant("operator_service_addresses", 3, "holder", "ready"), constant("operator_service_addresses", 0, "holder", "none")},
+			{constant("operator_service_addresses", 1, "holder", "unready")},
+		},
 		"NetworkDriverJournalUnwritable": gauge("journal_unwritable", 0, 1),
 		"NetworkDriverPodsWaitForAddresses": counter("claim_operations_total", 0.1, 1,
 			"operation", "prepare", "result", "waiting"),

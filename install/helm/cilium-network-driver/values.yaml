@@ -264,7 +264,7 @@ operator:
   extraEnv: []
 
 services:
-  # Publish the endpoints of Services on a second network, and let allocation skip LoadBalancer addresses.
+  # Give Services on a second network their endpoints and addresses, and let allocation skip LoadBalancer addresses.
   enabled: true
 
 multusAnnotations:

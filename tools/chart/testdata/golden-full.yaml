@@ -2779,6 +2779,15 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: NetworkDriverServiceAddressUnready
+      annotations:
+        runbook: Documentation/troubleshooting/alerts.md#networkdriverserviceaddressunready
+        summary: '{{ $value }} Services have an address that no ready pod holds.'
+      expr: sum(max by (holder) (cilium_networkdriver_operator_service_addresses{holder!="ready"}))
+        > 0
+      for: 2m
+      labels:
+        severity: warning
     - alert: NetworkDriverJournalUnwritable
       annotations:
         runbook: Documentation/troubleshooting/alerts.md#networkdriverjournalunwritable

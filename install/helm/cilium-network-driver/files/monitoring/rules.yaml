@@ -46,6 +46,14 @@ groups:
     annotations:
       summary: "{{ $value }} running pods report {{ $labels.cause }}, which their tenants may have caused."
       runbook: Documentation/troubleshooting/alerts.md#networkdriverpodsunhealthy
+  - alert: NetworkDriverServiceAddressUnready
+    expr: sum(max by (holder) (cilium_networkdriver_operator_service_addresses{holder!="ready"})) > 0
+    for: 2m
+    labels:
+      severity: warning
+    annotations:
+      summary: "{{ $value }} Services have an address that no ready pod holds."
+      runbook: Documentation/troubleshooting/alerts.md#networkdriverserviceaddressunready
   - alert: NetworkDriverJournalUnwritable
     expr: cilium_networkdriver_journal_unwritable == 1
     for: 5m
