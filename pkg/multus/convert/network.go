@@ -53,7 +53,7 @@ func (c *converter) networks(attachments []*attachment) []runtime.Object {
 	var objects []runtime.Object
 	for _, n := range all {
 		object := c.networkObject(n)
-		// Without a mode, pods would not probe the addresses of ranges, which the pods of Multus still use.
+		// The pods of Multus still use addresses of the ranges, so a new pod gets the strictest probe.
 		if slices.ContainsFunc(object.Spec.Subnets, hasRanges) {
 			object.Spec.DuplicateAddressDetection = v2alpha1.DetectionPrevent
 		}
