@@ -548,6 +548,10 @@ bench-scale: build $(LAB) ## On this kernel: the plugin, the operator and the ag
 bench-node: ## On an emulated node: time to bind vfio-pci and to attach a physical NIC and a macvlan device, beside the kernel's share, and throughput under a policy.
 	$(MAKE) test-e2e AREA=kernel E2E_FLAGS='-test.run NONE -test.bench OnNode -test.benchtime 1x'
 
+.PHONY: bench-failover
+bench-failover: ## On namespace nodes: what the clients of a Service's address lose beside those of keepalived, and an idle agent with 100 standbys. Needs root.
+	$(MAKE) test-e2e AREA=failover
+
 .PHONY: bench-lab
 bench-lab: build lab ## What the driver costs a pod, on an emulated node, as a table; BENCH_FLAGS="--compare DIR" for another build's agent beside it, "--kinds macvlan,none" for whereabouts alone. Half an hour.
 	$(GO) run ./test/benchlab $(BENCH_FLAGS)

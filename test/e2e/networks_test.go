@@ -122,8 +122,12 @@ var addressResource = v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.AddressR
 // addressObjects returns the addresses of one of the test's networks.
 func (e *T) addressObjects(network string) []v2alpha1.CiliumNetworkDriverAddress {
 	e.Helper()
-	list, err := e.Dynamic.Resource(addressResource).List(e.ctx,
-		metav1.ListOptions{LabelSelector: v2alpha1.LabelNetwork + "=" + e.networkName(network)})
+	return e.addressesLabelled(v2alpha1.LabelNetwork + "=" + e.networkName(network))
+}
+
+func (e *T) addressesLabelled(selector string) []v2alpha1.CiliumNetworkDriverAddress {
+	e.Helper()
+	list, err := e.Dynamic.Resource(addressResource).List(e.ctx, metav1.ListOptions{LabelSelector: selector})
 	require.NoError(e, err)
 	var typed v2alpha1.CiliumNetworkDriverAddressList
 	require.NoError(e, runtime.DefaultUnstructuredConverter.FromUnstructured(list.UnstructuredContent(), &typed))

@@ -39,6 +39,7 @@ func (s *promiseSite) checkUndisturbed(check promises.Check, connection *echoCon
 	}
 	s.judge(check, s.app, strings.TrimSpace(strings.Join(problems, "\n")))
 	s.checkLAN()
+	s.checkService()
 }
 
 // podKernel returns the pod's network configuration, without lifetimes.

@@ -133,6 +133,8 @@ type promiseSite struct {
 	// app runs throughout. members has it, and the other running pods with claims.
 	app     *member
 	members []*member
+	// serviceAddresses are those that app has for its Service.
+	serviceAddresses []string
 }
 
 // member is a pod of a generated network.
@@ -155,6 +157,7 @@ func (s *promiseSite) run() {
 		s.FailNow()
 	}
 	s.checkLAN()
+	s.createService()
 	connection := s.connect("app", s.enter(s.app), s.MainSubnet()+promises.Router)
 	s.applyPolicy()
 	drops := s.provokeDrops()
@@ -188,6 +191,7 @@ func (s *promiseSite) run() {
 	s.removePolicy()
 
 	connection.close()
+	s.mustShell("kubectl delete service " + s.app.Name)
 	s.stopMember(s.app)
 	s.checkRestored(before)
 	checkConnection()

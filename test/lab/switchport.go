@@ -37,8 +37,8 @@ func (n *Node) SetSwitchPort(ctx context.Context, pf string, port SwitchPort) er
 			"iifname %[1]q vlan id %d drop; oifname %[1]q vlan id %d drop; }; };", u.tap, port.DroppedVLAN)
 	}
 	if port.Blocking {
-		rules += fmt.Sprintf("table bridge %s { chain blocking { type filter hook forward priority 0; "+
-			"iifname %[1]q drop; oifname %[1]q drop; }; };", u.tap)
+		rules += fmt.Sprintf("table bridge %s { chain arriving { type filter hook prerouting priority 0; iifname %[1]q drop; }; "+
+			"chain towards { type filter hook postrouting priority 0; oifname %[1]q drop; }; };", u.tap)
 	}
 	return n.configurePort(ctx, u.tap,
 		[]string{"nft", rules}, []string{"ip", "link", "set", u.tap, "mtu", strconv.Itoa(port.MTU)})

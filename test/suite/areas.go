@@ -59,6 +59,7 @@ func clusters() []cluster {
 				"TestLAN", "TestLANBehindRouter", "TestDHCPServerGuide", "TestRenumberingGuide",
 				"TestFixedAddresses", "TestServicesWithIPTables", "TestSLAAC", "TestNodePath",
 			}},
+			{name: "service-address", tests: []string{"TestServiceAddress", "TestDNSServerGuide"}},
 			{name: "ranges", tests: []string{"TestClusterRanges", "TestRanges"}},
 			{name: "bridges", tests: []string{
 				"TestBridgeLinks", "TestPolicyCases", "TestMigration", "TestMigrationWithoutAddressOwner", "TestGuestLease",
@@ -104,6 +105,7 @@ func clusters() []cluster {
 			{name: "slaac", inChart: []string{"TestSLAACOnNode"}},
 			{name: "bandwidth", tests: []string{"TestBandwidth"}},
 			{name: "promises-on-node", inChart: []string{"TestPromisesOnNode"}},
+			{name: "address-on-node", inChart: []string{"TestServiceAddressOnNode"}},
 			{name: "ranges-on-node", inChart: []string{"TestClusterRangesOnNode", "TestRangesOnNode"}},
 			{name: "node-nic", inChart: []string{"TestIPvlanOnNodeNIC", "TestNodePathOnEmulatedNode"}},
 			{name: "guides", inChart: []string{"TestLANGuide", "TestDPDKGuide"}},
@@ -140,6 +142,7 @@ func clusters() []cluster {
 		{soak, allNICs, 2, []area{
 			{name: "rounds", tests: []string{"TestManyDriverRounds", "TestManySeedsOnNode", "TestAllPackagesOnNode", "TestFullNICs"}},
 			{name: "privileges", inChart: []string{"TestChartPrivileges"}},
+			{name: "address-stays", inChart: []string{"TestServiceAddressStays"}},
 		}},
 		{soak, oneNode, 1, []area{
 			{name: "waiting", inChart: []string{"TestWaitingPods"}},
@@ -149,6 +152,9 @@ func clusters() []cluster {
 		{soak, []string{"NETWORKDRIVER_E2E_NODES=0"}, 3, []area{
 			{name: "recoveries", tests: []string{"TestManyRecoveries"}},
 			{name: "many-promises", tests: []string{"TestManyPromises"}},
+		}},
+		{soak, []string{"NETWORKDRIVER_E2E_NODES=0"}, 1, []area{
+			{name: "failover", tests: []string{"TestFailoverBesideKeepalived", "TestIdleStandbys"}},
 		}},
 		{soak, twoRoots, 1, []area{{name: "pages", inChart: []string{"TestPages"}}}},
 		{soak, []string{lab.KubeProxyEnv + "=" + lab.NFTables, lab.PrimaryNetworkEnv + "=" + lab.Overlay}, 1, []area{

@@ -30,6 +30,12 @@ const (
 	NodeKeepsConnection Check = "the node keeps its connection to a host on the LAN"
 )
 
+// The address of a Service works beside every other setting, or an event says why it cannot.
+const (
+	ServiceAnswers   Check = "the pod answers for the address of its Service"
+	ServiceIsRefused Check = "an event refuses an address that cannot work"
+)
+
 // A packet that the driver drops is counted, with a cause that a user can see.
 const (
 	DropsAreCounted    Check = "the metric counts the drops in the pod"

@@ -47,6 +47,17 @@ func (s Site) OwnSubnet() string { return fmt.Sprintf("10.%d.9", 100+s.Number) }
 // MainPrefix returns the main network's IPv6 prefix, which has 64 bits.
 func (s Site) MainPrefix() string { return fmt.Sprintf("fd00:%d:1::", 100+s.Number) }
 
+// ServiceAddresses returns what a Service on the main network asks for, and whether it can have that.
+func (s Site) ServiceAddresses(main Network) (addresses []string, isPossible bool) {
+	if main.Has(IPv6Subnet) {
+		addresses = append(addresses, s.MainPrefix()+"5353")
+	}
+	if main.Has(withSubnet()...) || addresses == nil {
+		addresses = append(addresses, s.MainSubnet()+".53")
+	}
+	return addresses, main.Has(append(withSubnet(), IPv6Subnet)...) && !main.Has(FromNode)
+}
+
 // Fill replaces the placeholders in a text of a case.
 func (s Site) Fill(text string) string {
 	return strings.NewReplacer(
