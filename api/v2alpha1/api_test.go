@@ -275,6 +275,7 @@ func testAPINames(t *testing.T, config *rest.Config) {
 	}
 	require.Equal(t, map[string][]string{
 		"ciliumnetworkdriveraddresses":             {"ndaddr"},
+		"ciliumnetworkdriveraddresses/status":      nil,
 		"ciliumnetworkdriverguidblocks":            {"ndguid"},
 		"ciliumnetworkdriverpeersets":              {"ndpeers"},
 		"ciliumnetworkdriverprefixsets":            {"ndprefix"},

@@ -146,7 +146,8 @@ func (a *agentRun) replaceAPIServer() []cell.Cell {
 				Client: api.Client, PriorityClient: api.PriorityClient, ClaimCache: api.ClaimCache,
 				Core: core{a.client}, PriorityCore: core{a.client}, Claims: a.client, PriorityClaims: a.client,
 				Classes: &claimtest.Networks{}, Networks: objects{a.client}, Addresses: objects{a.client},
-				ListPods: a.client.listPods, CheckCRDs: func(context.Context) error { return nil },
+				ServiceAddresses: api.ServiceAddresses, // No NodeConfig of the simulation names one.
+				ListPods:         a.client.listPods, CheckCRDs: func(context.Context) error { return nil },
 			}
 		}),
 		cell.DecorateAll(func() agentpod.API {

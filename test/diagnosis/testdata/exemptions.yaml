@@ -12,6 +12,9 @@
   reasons: [InvalidNetworkService, NoPodOnNetwork, FailedToUpdateEndpointSlices, ForeignEndpointSlices, PolicyNotEnforced,
     PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, PartFailed, CardInUse,
     ForeignMount, NetRawOnNodeNIC]
+- because: These concern the address of a Service, and stop no pod. TestServiceAddress and the model of its protocol cause them.
+  reasons: [AddressMoved, AddressRefused, FirstUse, PodUnready, PodTerminating, LinkLost, PodDeselected, PodGone,
+    HolderSilent, Withdrawn, Restored]
 - because: These say that a pod can forge frames, and stop none. The tests of package antispoof cause them.
   reasons: [SpoofingPossible, NoEgressHook, XDPAllowed, NotEthernet, OlderPod, OlderRules, ReceivesOthersFrames, UncheckedAddresses,
     PodCapabilities, AllowSpoofing,
