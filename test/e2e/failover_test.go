@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -238,10 +237,7 @@ func (e *T) idleCPU() (rates []float64) {
 	const warmUp, length = 40 * time.Second, 60 * time.Second
 	used := func(n *lab.Node) float64 {
 		pid := pidOf(containerOf(e.agentPods()[n.Name()]))
-		out := e.onNode(n, "cat /proc/"+pid+`/task/*/schedstat | awk '{sum += $1} END {printf "%f", sum / 1e6}'`)
-		milliseconds, err := strconv.ParseFloat(out, 64)
-		require.NoError(e, err)
-		return milliseconds
+		return float64(e.cpuTimeOf(n, pid).Milliseconds())
 	}
 	time.Sleep(warmUp)
 	for _, n := range e.nodes {

@@ -89,8 +89,14 @@ func (e *T) cpuTime(n *lab.Node) time.Duration {
 	state, err := n.Process(e.ctx, deploy.Agent)
 	require.NoError(e, err)
 	require.True(e, state.Running, "the agent has exited")
+	return e.cpuTimeOf(n, strconv.Itoa(state.PID))
+}
+
+// cpuTimeOf takes the ID of a process, or a shell expression for it.
+func (e *T) cpuTimeOf(n *lab.Node, pid string) time.Duration {
+	e.Helper()
 	// utime and stime of proc(5), in ticks of 10 ms.
-	stat := strings.Fields(e.onNode(n, fmt.Sprintf("cat /proc/%d/stat", state.PID)))
+	stat := strings.Fields(e.onNode(n, "cat /proc/"+pid+"/stat"))
 	user, err := strconv.Atoi(stat[13])
 	require.NoError(e, err)
 	system, err := strconv.Atoi(stat[14])

@@ -35,7 +35,7 @@ import (
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/services"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/services/addresses"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver"
@@ -83,7 +83,7 @@ func metrics(t *testing.T) map[string][]string { return metricsWith(t, true) }
 func metricsWith(t *testing.T, namesInMetrics bool) map[string][]string {
 	t.Helper()
 	all := map[string][]string{}
-	for _, cells := range [][]cell.Cell{{networkdriver.Cell}, {config.Cell(config.DefaultConfig()), networks.Cell, services.Cell}} {
+	for _, cells := range [][]cell.Cell{{networkdriver.Cell}, {config.Cell(config.DefaultConfig()), networks.Cell}} {
 		opts := hive.DefaultOptions()
 		opts.ModulePrivateProviders = cell.ModulePrivateProviders{
 			func(jobs job.Registry, health cell.Health, log *slog.Logger, id cell.ModuleID) job.Group {
@@ -101,6 +101,7 @@ func metricsWith(t *testing.T, namesInMetrics bool) map[string][]string {
 		h.Viper().Set("network-driver-names-in-metrics", namesInMetrics)
 		require.NoError(t, h.Populate(slog.New(slog.DiscardHandler)))
 	}
+	require.NoError(t, (&described{prometheus.NewRegistry(), all}).Register(addresses.NewMetrics()))
 	require.Greater(t, len(all), 30)
 	return all
 }
@@ -330,7 +331,7 @@ func TestAlerts(t *testing.T) {
 			growing(name, 10, "operation", "prepare", "stage", "none", "le", "+Inf"),
 		}
 	}
-	addresses := func(used, free float64) []*series {
+	usage := func(used, free float64) []*series {
 		const name = "operator_network_addresses"
 		return []*series{
 			constant(name, used, "network", "a", "family", "ipv4", "state", "used"), constant(name, free, "network", "a", "family", "ipv4", "state", "free"),
@@ -379,7 +380,7 @@ func TestAlerts(t *testing.T) {
 		"NetworkDriverMovesFail":            counter("moves_total", 0.1, 1, "operation", "attach", "result", "failure"),
 		"NetworkDriverPoolConflict":         gauge("pool_conflicts", 0, 1),
 		"NetworkDriverPoolFull":             {pool(1), pool(0)},
-		"NetworkDriverNetworkNearlyFull":    {addresses(200, 54), addresses(250, 4)},
+		"NetworkDriverNetworkNearlyFull":    {usage(200, 54), usage(250, 4)},
 		"NetworkDriverClusterConfigRefused": gauge("operator_cluster_configs", 0, 1, "state", "conflict"),
 		"NetworkDriverNoLeader":             gauge("operator_leader", 1, 0),
 		"NetworkDriverAPIRetries":           counter("api_requests_total", 6, 120, "method", "GET", "result", "retry"),
