@@ -757,3 +757,30 @@
   what: >-
     the validation rule "!self.matches('^([0-9]+([.][0-9]+)?(h|m|s|ms))+$') || duration(self) >= duration('1s') && duration(self) <= duration('8760h')" is new or changed
   reason: A value with more than six digits escaped the limits, and never took effect. Write one from 1s to 8760h.
+- from: v0.13.0
+  crd: ciliumnetworkdriveraddresses.cilium.io
+  version: v2alpha1
+  what: >-
+    the status subresource was false and is true
+  reason: No Address has had a status, so no write loses anything.
+- from: v0.13.0
+  crd: ciliumnetworkdriveraddresses.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "oldSelf.state != 'InUse' || has(oldSelf.service) || self.node == oldSelf.node && self.claim.name == oldSelf.claim.name && self.claim.uid == oldSelf.claim.uid && self.pod.uid == oldSelf.pod.uid && self.request == oldSelf.request && self.device == oldSelf.device && has(self.vlan) == has(oldSelf.vlan) && (!has(self.vlan) || self.vlan == oldSelf.vlan) && has(self.pool) == has(oldSelf.pool) && (!has(self.pool) || self.pool == oldSelf.pool) || has(oldSelf.secondUser) && !has(self.secondUser) && self.node == oldSelf.secondUser.node && self.claim.uid == oldSelf.secondUser.claim.uid && self.pod.uid == oldSelf.secondUser.pod.uid && self.device == oldSelf.secondUser.device" is new or changed
+  reason: It only exempts the address of a Service, which no earlier object is.
+- from: v0.13.0
+  crd: ciliumnetworkdriveraddresses.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "[has(self.node), has(self.claim), has(self.pod), has(self.request), has(self.device)].all(isSet, isSet != has(self.service))" is new or changed
+  reason: An address without a Service still needs exactly the five fields that were required.
+- from: v0.13.0
+  crd: ciliumnetworkdriveraddresses.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.service) || !has(self.reservation) && !has(self.virtualMachine)" is new or changed
+  reason: It concerns only the address of a Service, which no earlier object is.

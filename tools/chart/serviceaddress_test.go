@@ -4,6 +4,7 @@
 package chart
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -23,6 +24,11 @@ spec: {network: storage, address: 192.0.2.53, namespace: default, service: dns}`
 	resource := v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.AddressResource)
 	agent := agentClient.Resource(resource)
 	admin := c.objects.Resource(resource)
+
+	for _, owner := range []string{"service: dns, node: worker1", "node: worker1"} {
+		_, err := admin.Create(t.Context(), object(t, strings.Replace(manifest, "service: dns", owner, 1), name), metav1.CreateOptions{})
+		require.ErrorContains(t, err, "needs either service, or all of node")
+	}
 
 	const operatorOnly = "only the operator allocates and releases"
 	_, err := agent.Create(t.Context(), object(t, manifest, name), metav1.CreateOptions{})
