@@ -96,7 +96,7 @@ func TestServiceAddressStays(t *testing.T) {
 	})
 	stays(func() {
 		s.flood(30*time.Second, s.status().Holder.Address, s.status().Standby.Address)
-		e.waitForOutput("kubectl ndev pod a", "IngressLimit")
+		e.waitForOutput("kubectl ndev pod a", "BandwidthIngress")
 	})
 	stays(func() { keepCoresBusy(e.ctx, 10*time.Minute) })
 	s.remove()
