@@ -52,6 +52,9 @@ type Node struct {
 	Now  time.Time
 	// Holding is zero if no pod of the node has the addresses.
 	Holding Holding
+	// HasLostDevice is true if a pod of the Service's namespace has a device that the agent could not restore. That
+	// device may have the addresses without a Holding.
+	HasLostDevice bool
 	// HolderLink and StandbyLink matter only for a pod on this node.
 	HolderLink, StandbyLink Link
 	// Hears is true if the holder has answered the standby's last question, and IsSilent if it has not answered for
@@ -161,7 +164,8 @@ func Decide(s Status, n Node) Decision {
 	if holding.Pod.Exists() && (isReplaced || holding.Link == LinkAbsent) {
 		return a.remove()
 	}
-	if i := slices.Index(s.FormerNodes, n.Name); i >= 0 && (!holding.Pod.Exists() || holding.Pod.Is(s.Holder)) {
+	hasYielded := !n.HasLostDevice && (!holding.Pod.Exists() || holding.Pod.Is(s.Holder))
+	if i := slices.Index(s.FormerNodes, n.Name); i >= 0 && hasYielded {
 		a.s.FormerNodes = slices.Delete(a.s.FormerNodes, i, i+1)
 		return a.write()
 	}

@@ -140,6 +140,7 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 		if err != nil {
 			c.left = true
 			reservation.InPod = true
+			reservation.Namespace = claim.Namespace
 			if row != nil {
 				reservation.Pod = row.PodUID
 			}

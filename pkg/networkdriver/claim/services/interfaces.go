@@ -36,6 +36,17 @@ func (k *Keeper) interfaceOf(object *address, pod serviceaddress.Pod) (podinterf
 	return podinterface.Interface{}, serviceaddress.LinkAbsent
 }
 
+// hasLostDevice reports whether a pod of the namespace has a device that has no row.
+func (k *Keeper) hasLostDevice(namespace string) bool {
+	reserved, _ := k.Reserved()
+	for _, device := range reserved {
+		if device.InPod && device.Namespace == namespace {
+			return true
+		}
+	}
+	return false
+}
+
 func (k *Keeper) interfacesOf(pod kubetypes.UID) []podinterface.Interface {
 	return podinterface.Of(statedb.Collect(k.Allocations.List(k.DB.ReadTxn(), tables.AllocationsByPod(pod))))
 }

@@ -29,8 +29,9 @@ type Reservation struct {
 	PF string
 	// InPod is true if the VF was left in its pod, and false if a boot has reset it.
 	InPod bool
-	// Pod is the pod in which the VF was left, if the claim's record names one.
-	Pod kubetypes.UID
+	// Namespace is that of the pod in which the VF was left. Pod is that pod, if the claim's record names one.
+	Namespace string
+	Pod       kubetypes.UID
 }
 
 // Reserved has the reservations by the name of their VF.
