@@ -101,7 +101,9 @@ func metricsWith(t *testing.T, namesInMetrics bool) map[string][]string {
 		h.Viper().Set("network-driver-names-in-metrics", namesInMetrics)
 		require.NoError(t, h.Populate(slog.New(slog.DiscardHandler)))
 	}
-	require.NoError(t, (&described{prometheus.NewRegistry(), all}).Register(addresses.NewMetrics()))
+	// The cell of Services would add the libraries of its controller to this module.
+	ofServices := &described{prometheus.NewRegistry(), all}
+	require.NoError(t, ofServices.Register(addresses.NewMetrics()))
 	require.Greater(t, len(all), 30)
 	return all
 }
