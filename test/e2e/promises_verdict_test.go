@@ -4,7 +4,10 @@
 package e2e
 
 import (
+	"fmt"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cilium/networkdriver/test/e2e/promises"
 )
@@ -43,7 +46,7 @@ func (s *promiseSite) judge(check promises.Check, m *member, problem string) boo
 			s.Logf("Known failure for pod %s: %s It reports: %s", m.Name, known.Description, problem)
 		}
 	case problem != "":
-		s.Errorf("Broken promise for pod %s: %s: %s", m.Name, check, problem)
+		assert.Fail(s, fmt.Sprintf("Broken promise for pod %s: %s: %s", m.Name, check, problem))
 	}
 	return problem == ""
 }
