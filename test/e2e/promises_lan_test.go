@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -157,15 +158,18 @@ func (s *promiseSite) pingApp() (lost func() string) {
 	return func() string {
 		awaitReply()
 		stop()
-		var gaps []string
-		next := -1
+		var answered []int
 		for _, found := range reply.FindAllStringSubmatch(output(), -1) {
 			number, err := strconv.Atoi(found[1])
 			require.NoError(s, err)
-			if next >= 0 && number > next {
+			answered = append(answered, number)
+		}
+		slices.Sort(answered) // A stalled core can delay a reply beyond the next.
+		var gaps []string
+		for i, number := range answered[1:] {
+			if next := answered[i] + 1; number > next {
 				gaps = append(gaps, fmt.Sprintf("the pings %d to %d are lost", next, number-1))
 			}
-			next = max(next, number+1)
 		}
 		return strings.Join(gaps, ", ")
 	}

@@ -42,8 +42,13 @@ func (s *promiseSite) checkLiveLimit(egress, ingress string) {
 	// The name of the allowance's ifb has a further suffix.
 	queue := regexp.MustCompile(`tbf \S+ dev (\w+)(?:-\w+)? .* rate (\S+)bit`)
 	s.await(promises.LimitIsLive, s.app, func() string {
+		qdiscs := s.inNetNSOf(s.app, "tc qdisc")
+		// The allowance's ifb goes last, on a busy machine much later. The next step must not see it go.
+		if ingress == "" && strings.Contains(qdiscs, "dev ifb-") {
+			return "the pod still has an ifb: " + qdiscs
+		}
 		found := map[string]string{}
-		for _, match := range queue.FindAllStringSubmatch(s.inNetNSOf(s.app, "tc qdisc"), -1) {
+		for _, match := range queue.FindAllStringSubmatch(qdiscs, -1) {
 			found[match[1]] = match[2]
 		}
 		if maps.Equal(found, want) {

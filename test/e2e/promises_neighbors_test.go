@@ -46,9 +46,14 @@ func (s *promiseSite) checkTwoNetworks() {
 
 	asker := s.Fill("<site>.6.1")
 	testenv.IP(s, s.host, "address add "+asker+"/24 dev "+s.lan.Untagged)
-	out, _ := testenv.Command(s, s.host, s.Busybox(), "arping", "-b", "-c", "2", "-w", "2", "-s", asker,
-		"-I", s.lan.Untagged, address).CombinedOutput()
-	answering := regexp.MustCompile(`\[[0-9a-fA-F:]+\]`).FindAllString(string(out), -1)
+	var out []byte
+	var answering []string
+	s.eventually("an answer for "+address, func() string {
+		out, _ = testenv.Command(s, s.host, s.Busybox(), "arping", "-b", "-c", "2", "-w", "2", "-s", asker,
+			"-I", s.lan.Untagged, address).CombinedOutput()
+		answering = regexp.MustCompile(`\[[0-9a-fA-F:]+\]`).FindAllString(string(out), -1)
+		return problemIf(len(answering) == 0, string(out))
+	})
 	slices.Sort(answering)
 	s.judge(promises.AnswersForItself, both, problemIf(len(slices.Compact(answering)) != 1, string(out)))
 
