@@ -5,6 +5,7 @@ package diagnosis
 
 import (
 	"flag"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -44,8 +45,9 @@ type cluster struct {
 	objects         client.Client
 	kube            kubernetes.Interface
 	url, kubeconfig string
-	// viewer reads as the plugin does for a viewer, and reworded gets the agent's messages in other words.
-	viewer, reworded *reader.Reader
+	// viewer reads as the plugin does for a viewer. reworded gets the agent's messages in other words, and withoutEvents
+	// gets no event.
+	viewer, reworded, withoutEvents *reader.Reader
 	// bin has kubectl and the plugin.
 	bin string
 }
@@ -64,7 +66,9 @@ func startCluster(t *testing.T) *cluster {
 	require.NoError(t, err)
 	c := &cluster{url: config.Host, kubeconfig: plane.Kubeconfig(), bin: hostnode.SocketDir(t)}
 	c.kube = kubernetes.NewForConfigOrDie(config)
-	c.viewer, c.reworded = connectViewers(t, config)
+	c.viewer = connectViewer(t, config, nil)
+	c.reworded = connectViewer(t, config, func(next http.RoundTripper) http.RoundTripper { return rewording{next} })
+	c.withoutEvents = connectViewer(t, config, func(next http.RoundTripper) http.RoundTripper { return hidingEvents{next} })
 	log.SetLogger(logr.Discard())
 	c.objects, err = client.New(config, client.Options{})
 	require.NoError(t, err)

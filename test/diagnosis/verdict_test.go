@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/transport"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
@@ -49,7 +50,7 @@ func (s *scenario) checkVerdict() {
 		require.Empty(s.t, s.settledProblems(s.t, s.reworded))
 		return
 	}
-	require.NotEmpty(s.t, s.settledProblems(s.t, s.viewer), "Without its events, the pod counts as well.")
+	require.NotEmpty(s.t, s.settledProblems(s.t, s.withoutEvents), "Without its events, the pod counts as well.")
 	if s.IsSlowToRepeat {
 		return
 	}
@@ -76,15 +77,25 @@ func severitiesOf(problems []*status.Problem) (all []status.Severity) {
 	return all
 }
 
-func connectViewers(t *testing.T, admin *rest.Config) (plain, reworded *reader.Reader) {
+// connectViewer returns a viewer's reader, whose requests pass through wrap unless that is nil.
+func connectViewer(t *testing.T, admin *rest.Config, wrap transport.WrapperFunc) *reader.Reader {
 	config := rest.CopyConfig(admin)
 	config.Impersonate.UserName = "viewer"
-	plain, err := reader.Connect(config, ndev)
+	config.Wrap(wrap)
+	read, err := reader.Connect(config, ndev)
 	require.NoError(t, err)
-	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return rewording{next} })
-	reworded, err = reader.Connect(config, ndev)
-	require.NoError(t, err)
-	return plain, reworded
+	return read
+}
+
+// hidingEvents makes each list of events empty. A deleted event is no substitute, because kubelet may have repeated it.
+type hidingEvents struct{ next http.RoundTripper }
+
+func (h hidingEvents) RoundTrip(request *http.Request) (*http.Response, error) {
+	if strings.HasSuffix(request.URL.Path, "/events") {
+		request = request.Clone(request.Context())
+		request.URL.RawQuery += "&labelSelector=no-event-has-this-label"
+	}
+	return h.next.RoundTrip(request)
 }
 
 // rewording changes the words of every message of the agent in the API server's answers.
