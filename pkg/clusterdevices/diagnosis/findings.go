@@ -82,7 +82,7 @@ func (t *diagnoser) checkStart() {
 		t.checkNetworks() // No agent has looked at them yet.
 		return
 	}
-	for _, step := range []func(){t.checkPrepare, t.checkAttach, t.checkSandbox, t.checkContainers} {
+	for _, step := range []func(){t.checkPrepare, t.checkAdminAccess, t.checkAttach, t.checkSandbox, t.checkContainers} {
 		step()
 		if len(t.Missing) > 0 {
 			return

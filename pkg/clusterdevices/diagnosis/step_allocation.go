@@ -28,9 +28,6 @@ func (t *diagnoser) checkAllocation() {
 	for state, d := range t.devices {
 		t.checkHolder(state, d)
 	}
-	for i := range t.Claims {
-		t.checkAdminAccess(&t.Claims[i])
-	}
 	switch {
 	case len(t.Missing) > 0:
 	case t.pod.Spec.NodeName == "":
@@ -38,21 +35,6 @@ func (t *diagnoser) checkAllocation() {
 	case len(t.unallocated()) > 0:
 		kind, a := t.explainEvent(Fault, "FailedNetworkAllocation", "the operator has not allocated its devices")
 		t.advise(kind, seeMultus, "the pod names its node", a)
-	}
-}
-
-// checkAdminAccess finds a claim that the agent refuses for its admin access. Such a claim holds no device, so the
-// later steps would see only kubelet's event, which expires.
-func (t *diagnoser) checkAdminAccess(state *ClaimState) {
-	claim := t.claims[state.PodClaim]
-	if claim == nil || claim.Status.Allocation == nil {
-		return
-	}
-	results := claim.Status.Allocation.Devices.Results
-	if i := slices.IndexFunc(results, t.onlyMonitors); i >= 0 {
-		t.missing(Mistake, seeCreating, "remove adminAccess from "+t.source(state)+", and recreate the pod",
-			"%s: adminAccess to device %s is not supported, because a network device is given to one pod or not at all",
-			t.subject(state), advice.Name(results[i].Device))
 	}
 }
 

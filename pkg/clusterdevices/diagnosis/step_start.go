@@ -108,6 +108,24 @@ func (t *diagnoser) checkUnprepared() {
 	t.missing(kind, seeCreating, a.Fix, "%s", a.Cause)
 }
 
+// checkAdminAccess finds a request that the agent refuses for its admin access. It holds no device, so the other steps
+// would see only kubelet's event, which expires.
+func (t *diagnoser) checkAdminAccess() {
+	for i := range t.Claims {
+		state := &t.Claims[i]
+		claim := t.claims[state.PodClaim]
+		if claim == nil || claim.Status.Allocation == nil {
+			continue
+		}
+		results := claim.Status.Allocation.Devices.Results
+		if j := slices.IndexFunc(results, t.onlyMonitors); j >= 0 {
+			t.missing(Mistake, seeCreating, "remove adminAccess from "+t.source(state)+", and recreate the pod",
+				"%s: adminAccess to device %s is not supported, because a network device is given to one pod or not at all",
+				t.subject(state), advice.Name(results[j].Device))
+		}
+	}
+}
+
 // checkAttach checks that each prepared device is in the pod.
 func (t *diagnoser) checkAttach() {
 	for _, check := range []func(*ClaimState, *inventory.ListedDevice){t.checkFailed, t.checkWaiting} {
