@@ -5,6 +5,7 @@ package testenv
 
 import (
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -15,11 +16,16 @@ func Command(tb testing.TB, netns string, args ...string) *exec.Cmd {
 	return exec.CommandContext(tb.Context(), "nsenter", append([]string{"--net=" + netns}, args...)...)
 }
 
+var addsIPv6Address = regexp.MustCompile(`(?m)^addr(ess)? (add|replace) \S*:.*$`)
+
 // IP runs commands of ip(8) in the network namespace at the path, and returns their output.
+//
+// It adds each IPv6 address with nodad, so that a socket can bind to it at once. Even with accept_dad=0, an address is
+// otherwise tentative until the kernel's background work has run, which takes long on a busy machine.
 func IP(tb testing.TB, netns string, commands ...string) string {
 	tb.Helper()
 	cmd := Command(tb, netns, "ip", "-batch", "-")
-	cmd.Stdin = strings.NewReader(strings.Join(commands, "\n") + "\n")
+	cmd.Stdin = strings.NewReader(addsIPv6Address.ReplaceAllString(strings.Join(commands, "\n"), "$0 nodad") + "\n")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		tb.Fatalf("ip %q: %v: %s", commands, err, out)
