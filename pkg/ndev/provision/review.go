@@ -17,6 +17,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/client-go/util/retry"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
@@ -46,8 +47,11 @@ func (c *Cluster) Review(ctx context.Context, files []*unstructured.Unstructured
 	reviews := make([]Review, len(files))
 	var changed []*Review
 	for i, file := range files {
-		var err error
-		reviews[i], err = c.dryRun(ctx, file)
+		// The operator writes the status whenever a pod takes an address, and a dry run conflicts with that too.
+		err := retry.RetryOnConflict(retry.DefaultBackoff, func() (err error) {
+			reviews[i], err = c.dryRun(ctx, file)
+			return err
+		})
 		if err != nil {
 			return nil, err
 		}
