@@ -99,6 +99,7 @@ func (t *diagnoser) checkPrepare() {
 
 // checkUnprepared explains a device for which kubelet has reported nothing, or not since its last event expired.
 func (t *diagnoser) checkUnprepared() {
+	t.checkAdminAccess()
 	t.checkNetworks()
 	if len(t.Missing) > 0 {
 		return
