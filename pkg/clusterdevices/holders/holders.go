@@ -144,7 +144,8 @@ func (s *Service) judgeStandby(status serviceaddress.Status) {
 			s.Standby, s.Holder, s.Subject())
 	case len(status.FormerNodes) > 0:
 		node := status.FormerNodes[0]
-		s.blame(OnWiring, checkAgent(node)+", or delete that Node if it is gone for good",
+		s.blame(OnWiring, checkAgent(node)+", or delete that Node if it is gone for good; "+
+			"if the agent's log says that a device stays in its pod, delete that pod",
 			"node %s has lost %s while it was silent, and may still answer for it", node, s.Subject())
 	}
 }

@@ -52,8 +52,8 @@ type Node struct {
 	Now  time.Time
 	// Holding is zero if no pod of the node has the addresses.
 	Holding Holding
-	// HasLostDevice is true if a pod of the Service's namespace has a device that the agent could not restore. That
-	// device may have the addresses without a Holding.
+	// HasLostDevice is true if a pod of the Service's namespace and network has a device that the agent could not
+	// restore. That device may have the addresses without a Holding.
 	HasLostDevice bool
 	// HolderLink and StandbyLink matter only for a pod on this node.
 	HolderLink, StandbyLink Link
@@ -236,6 +236,9 @@ func (a agent) asHolderWithoutAddresses() Decision {
 // stepDown frees the addresses. Only a holder that has really had them can tell the standby that no other pod has them.
 func (a agent) stepDown(hasHad bool) Decision {
 	a.s.Holder = Pod{}
+	if !hasHad && a.HasLostDevice { // That device may be the holder's.
+		a.s.FormerNodes = withFormerNode(a.s.FormerNodes, a.Name)
+	}
 	if hasHad && a.s.Handshake == v2alpha1.HandshakeAccepted {
 		return a.say(v2alpha1.HandshakeReleased)
 	}

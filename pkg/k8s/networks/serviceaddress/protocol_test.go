@@ -17,3 +17,13 @@ func TestFormerNodeWithALostDeviceStaysListed(t *testing.T) {
 	require.Equal(t, Write, d.Action)
 	require.Empty(t, d.Status.FormerNodes)
 }
+
+func TestHolderWithALostDeviceBecomesAFormerNode(t *testing.T) {
+	s := Status{Holder: podOn("a", "node1"), Term: 1}
+	for hasLostDevice, want := range map[bool][]string{true: {"node1"}, false: nil} {
+		d := Decide(s, Node{Name: "node1", HolderLink: LinkAbsent, HasLostDevice: hasLostDevice})
+		require.Equal(t, Write, d.Action)
+		require.False(t, d.Status.Holder.Exists())
+		require.Equal(t, want, d.Status.FormerNodes)
+	}
+}

@@ -141,6 +141,9 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 			c.left = true
 			reservation.InPod = true
 			reservation.Namespace = claim.Namespace
+			if configErr == nil {
+				reservation.Network = configs[i].Network
+			}
 			if row != nil {
 				reservation.Pod = row.PodUID
 			}

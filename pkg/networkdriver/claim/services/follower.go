@@ -133,7 +133,7 @@ func (f *follower) describeNode(ctx context.Context, object *address, status ser
 	node := serviceaddress.Node{
 		Name: f.Node, Now: time.Now(), Holding: f.describeHolding(), Tested: f.tested, Checked: f.checked, Memory: f.memory,
 	}
-	node.HasLostDevice = object != nil && f.hasLostDevice(object.Spec.Namespace)
+	node.HasLostDevice = object != nil && f.hasLostDevice(object)
 	_, node.HolderLink = f.interfaceOf(object, status.Holder)
 	standby, link := f.interfaceOf(object, status.Standby)
 	node.StandbyLink = link

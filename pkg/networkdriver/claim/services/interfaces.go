@@ -36,11 +36,12 @@ func (k *Keeper) interfaceOf(object *address, pod serviceaddress.Pod) (podinterf
 	return podinterface.Interface{}, serviceaddress.LinkAbsent
 }
 
-// hasLostDevice reports whether a pod of the namespace has a device that has no row.
-func (k *Keeper) hasLostDevice(namespace string) bool {
+// hasLostDevice reports whether a pod has a device that has no row, and that may have the object's addresses.
+func (k *Keeper) hasLostDevice(object *address) bool {
 	reserved, _ := k.Reserved()
 	for _, device := range reserved {
-		if device.InPod && device.Namespace == namespace {
+		mayBeInNetwork := device.Network == "" || device.Network == object.Spec.Network
+		if device.InPod && device.Namespace == object.Spec.Namespace && mayBeInNetwork {
 			return true
 		}
 	}

@@ -32,6 +32,8 @@ type Reservation struct {
 	// Namespace is that of the pod in which the VF was left. Pod is that pod, if the claim's record names one.
 	Namespace string
 	Pod       kubetypes.UID
+	// Network is the one that the claim names for a VF that was left in its pod. It is empty if that is unknown.
+	Network string
 }
 
 // Reserved has the reservations by the name of their VF.
