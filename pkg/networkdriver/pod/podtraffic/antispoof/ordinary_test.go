@@ -44,7 +44,11 @@ func TestOrdinarySockets(t *testing.T) {
 			s := newSite(t, seed)
 			s.filter()
 			all := s.exchanges()
-			failed := failing(all, 200*time.Millisecond)
+			failed := all
+			// The router's bridge forwards only after the kernel's background work, which is late on a busy machine.
+			for end := time.Now().Add(time.Minute); len(failed) == len(all) && time.Now().Before(end); {
+				failed = failing(all, 200*time.Millisecond)
+			}
 			require.Less(t, len(failed), len(all), "nothing works")
 
 			for _, row := range s.rows {
