@@ -67,7 +67,7 @@ func (f family) addr(text string) netip.Addr { return netip.MustParseAddr(f.of(t
 func ip(t *testing.T, netns string, families []family, script string) {
 	t.Helper()
 	for _, f := range families {
-		feed(t, netns, f.of(script), "ip", fmt.Sprint("-", f), "-batch", "-")
+		feed(t, netns, testenv.WithoutDAD(f.of(script)), "ip", fmt.Sprint("-", f), "-batch", "-")
 	}
 }
 

@@ -16,16 +16,18 @@ func Command(tb testing.TB, netns string, args ...string) *exec.Cmd {
 	return exec.CommandContext(tb.Context(), "nsenter", append([]string{"--net=" + netns}, args...)...)
 }
 
-var addsIPv6Address = regexp.MustCompile(`(?m)^addr(ess)? (add|replace) \S*:.*$`)
+var addsIPv6Address = regexp.MustCompile(`(?m)^\s*addr(ess)? (add|replace) \S*:.*$`)
 
-// IP runs commands of ip(8) in the network namespace at the path, and returns their output.
-//
-// It adds each IPv6 address with nodad, so that a socket can bind to it at once. Even with accept_dad=0, an address is
-// otherwise tentative until the kernel's background work has run, which takes long on a busy machine.
+// WithoutDAD makes a script of ip(8) add each IPv6 address with nodad, so that a socket can bind to it at once. Even
+// with accept_dad=0, an address is otherwise tentative until the kernel's background work has run, which takes long on
+// a busy machine.
+func WithoutDAD(script string) string { return addsIPv6Address.ReplaceAllString(script, "$0 nodad") }
+
+// IP runs commands of ip(8) in the network namespace at the path, after [WithoutDAD], and returns their output.
 func IP(tb testing.TB, netns string, commands ...string) string {
 	tb.Helper()
 	cmd := Command(tb, netns, "ip", "-batch", "-")
-	cmd.Stdin = strings.NewReader(addsIPv6Address.ReplaceAllString(strings.Join(commands, "\n"), "$0 nodad") + "\n")
+	cmd.Stdin = strings.NewReader(WithoutDAD(strings.Join(commands, "\n")) + "\n")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		tb.Fatalf("ip %q: %v: %s", commands, err, out)
