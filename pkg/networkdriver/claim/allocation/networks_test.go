@@ -241,6 +241,8 @@ func TestRestoreNetwork(t *testing.T) {
 			require.Empty(t, r.Rows())
 			require.Equal(t, []string{"uid-c a"}, r.Networks.Retained, "its pod may use the addresses that it has")
 			require.Contains(t, r.log.String(), tt.log)
+			reserved, _ := r.restorer.Reservations.Get()
+			require.JSONEq(t, tt.asked, `{"network":"`+reserved["a"].Network+`"}`, "the claim's network, not the record's")
 		})
 	}
 }
