@@ -44,12 +44,12 @@ func TestOrdinarySockets(t *testing.T) {
 			s := newSite(t, seed)
 			s.filter()
 			all := s.exchanges()
-			failed := all
-			// The router's bridge forwards only after the kernel's background work, which is late on a busy machine.
-			for end := time.Now().Add(time.Minute); len(failed) == len(all) && time.Now().Before(end); {
+			var failed []*exchange
+			// On a busy machine, nothing may answer in time at first.
+			require.Eventually(t, func() bool {
 				failed = failing(all, 200*time.Millisecond)
-			}
-			require.Less(t, len(failed), len(all), "nothing works")
+				return len(failed) < len(all)
+			}, time.Minute, time.Millisecond, "nothing works")
 
 			for _, row := range s.rows {
 				require.NoError(t, firewall.Kernel{}.RemoveSources(s.pod, row.DeviceName))
