@@ -43,7 +43,7 @@ func (s *promiseSite) checkLiveLimit(egress, ingress string) {
 	queue := regexp.MustCompile(`tbf \S+ dev (\w+)(?:-\w+)? .* rate (\S+)bit`)
 	s.await(promises.LimitIsLive, s.app, func() string {
 		qdiscs := s.inNetNSOf(s.app, "tc qdisc")
-		// The allowance's ifb goes last, on a busy machine much later. The next step must not see it go.
+		// The agent deletes the allowance's ifb last. The next step would take a late deletion for a disturbance.
 		if ingress == "" && strings.Contains(qdiscs, "dev ifb-") {
 			return "the pod still has an ifb: " + qdiscs
 		}

@@ -109,8 +109,8 @@ func (t *diagnoser) checkUnprepared() {
 	t.missing(kind, seeCreating, a.Fix, "%s", a.Cause)
 }
 
-// checkAdminAccess finds a request that the agent refuses for its admin access. It holds no device, so the other steps
-// would see only kubelet's event, which expires.
+// checkAdminAccess finds a request that the agent refuses for its admin access. Such a request holds no device, so the
+// other steps would see only kubelet's event, which expires.
 func (t *diagnoser) checkAdminAccess() {
 	for i := range t.Claims {
 		state := &t.Claims[i]

@@ -36,7 +36,7 @@ func (k *Keeper) interfaceOf(object *address, pod serviceaddress.Pod) (podinterf
 	return podinterface.Interface{}, serviceaddress.LinkAbsent
 }
 
-// hasLostDevice reports whether a pod has a device that has no row, and that may have the object's addresses.
+// hasLostDevice reports whether a device that the agent could not restore may have the object's addresses.
 func (k *Keeper) hasLostDevice(object *address) bool {
 	reserved, _ := k.Reserved()
 	for _, device := range reserved {

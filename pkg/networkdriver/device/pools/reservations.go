@@ -32,7 +32,7 @@ type Reservation struct {
 	// Namespace is that of the pod in which the VF was left. Pod is that pod, if the claim's record names one.
 	Namespace string
 	Pod       kubetypes.UID
-	// Network is the one that the claim names for a VF that was left in its pod. It is empty if that is unknown.
+	// Network is the network that the claim asks for. It is set only with InPod, and is empty if it is unknown.
 	Network string
 }
 
